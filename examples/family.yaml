@@ -3,7 +3,6 @@ apiVersion: muster/v1
 kind: Family
 metadata: {name: logs, owner: platform}
 spec:
-  precedence: 100
   roles:
     - name: agent
       selector: "role = agent"

@@ -2,7 +2,6 @@ apiVersion: muster/v1
 kind: Family
 metadata: {name: logs}
 spec:
-  precedence: 100
   telemetry: {interval: 5s, errors: true, bytes: true}
   durability: {directory: /var/lib/otelcol/durability}
   roles:

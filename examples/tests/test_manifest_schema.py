@@ -92,7 +92,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.metadata.name", ["a", "a" * 63], ["Logs", "logs-", "1st", "a" * 64, ABSENT]),
     ("Family.metadata.owner", ["platform", 42], [["platform"]]),
     ("Family.metadata.labels", [{"app": "muster"}], []),
-    ("Family.spec.precedence", [-5, "12", 12.0], [1.5, "high", ABSENT]),
+    ("Family.spec.precedence", [-5, "12", 12.0, ABSENT], [1.5, "high"]),
     ("Family.spec.approvals", [10, "2"], [11, "11", -1]),
     ("Family.spec.ownerChange", ["ask", "auto"], ["always"]),
     ("Family.spec.drift", ["report", "re-offer"], ["heal"]),

@@ -56,6 +56,7 @@ fn the_numbers_of_later_tables_are_frozen() {
     ];
     assert_eq!(control, [33, 34, 35, 36, 37, 38, 39, 40, 41]);
     assert_eq!([table::OVERLAY, table::POLICY], [43, 44]);
+    assert_eq!(table::ACCEPTED_TOKENS, 55);
     assert_eq!([table::FILE_PART, table::STORAGE], [45, 46]);
     assert_eq!([table::ROSTER, table::INCIDENT_EXPLANATION], [19, 47]);
     assert_eq!(

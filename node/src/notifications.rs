@@ -85,6 +85,7 @@ async fn follow_fleet(node: &Arc<Node>) {
         Watcher::violations(),
         Watcher::lost_data(),
         Watcher::stopped_sources(),
+        Watcher::waiting_tokens(),
     ];
     let mut pause = SCAN_PAUSE;
     loop {

@@ -9,7 +9,7 @@ pub const TRUNCATED_HEADER: &str = "muster-truncated";
 pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
 
 /// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 10] = [
+pub const SUBSCRIBABLE: [EventType; 11] = [
     EventType::RolloutHalted,
     EventType::RolloutCompleted,
     EventType::ApprovalNeeded,
@@ -20,6 +20,7 @@ pub const SUBSCRIBABLE: [EventType; 10] = [
     EventType::SourceStopped,
     EventType::IncidentStarted,
     EventType::IncidentEnded,
+    EventType::TokenWaiting,
 ];
 
 /// The `type` in a webhook's JSON body.
@@ -35,6 +36,7 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::SourceStopped => "source.stopped",
         EventType::IncidentStarted => "incident.started",
         EventType::IncidentEnded => "incident.ended",
+        EventType::TokenWaiting => "token.waiting",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
     }

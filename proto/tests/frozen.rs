@@ -209,6 +209,7 @@ fn agent() -> store::Agent {
         first_config: None,
         lost_config: None,
         replaced_since_ms: 0,
+        needs_trust: false,
         exports_nothing: false,
         uid: (1..=16).collect(),
         first_seen_ms: 1_700_000_000_000,

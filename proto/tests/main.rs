@@ -16,6 +16,7 @@ mod frozen_oversight;
 mod frozen_packages;
 mod frozen_queues;
 mod frozen_settings;
+mod frozen_tokens;
 mod frozen_undo;
 mod frozen_verdicts;
 mod frozen_volume;

@@ -178,6 +178,8 @@ fn conditions() -> Vec<Reason> {
         Backlogged { name: "exporter otlp (logs)", detail: "exporter otlp (logs) is behind, with about 20,050 records in its queue" };
         SourceStopped { name: "receiver file_log (logs)", detail: "receiver file_log (logs) has been silent for 5m, and is about 5,400 records short" };
         NoCounts { name: "personal-data" };
+        TokenNotAccepted { family: "web", name: "prod-2", detail: "agent" };
+        Tied { name: "db and web" };
     }
 }
 

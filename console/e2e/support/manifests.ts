@@ -56,5 +56,6 @@ export const POLICY = `apiVersion: muster/v1
 kind: Policy
 metadata: {name: redact, owner: security}
 spec:
+  mode: warn
   rules: [{require: {pipeline: logs, processor: redaction}}]
 `

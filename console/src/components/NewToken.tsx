@@ -7,6 +7,7 @@ import { Button } from '../ui/Button'
 import { Select, TextArea, TextField } from '../ui/fields'
 import { Notice } from '../ui/Notice'
 import { Snippet } from '../ui/Snippet'
+import { parseList, ROLES_HINT } from './AcceptToken'
 
 const DAY_S = 24 * 3600
 const LIFETIMES: [string, string][] = [
@@ -64,7 +65,7 @@ export function NewToken({ onSecret }: { onSecret: (issued: Issued) => void }) {
         const [name, kind, role, team] = [value('name'), value('kind'), value('role'), value('team')]
         const access =
           kind !== 'operator'
-            ? { labels: { ...parseLabels(value('labels')), ...(team && { team }) } }
+            ? { labels: { ...parseLabels(value('labels')), ...(team && { team }) }, accept: parseList(value('accept')) }
             : team
               ? { teamRole: `${role}@${team}` }
               : { role }
@@ -110,6 +111,7 @@ function Fields() {
           hint="One key=value per line. Every agent that uses the token gets them."
         />
       )}
+      {!forOperator && <TextField label="Accepted by" name="accept" hint={`Optional. ${ROLES_HINT}`} />}
       <TextField
         label="Team"
         name="team"

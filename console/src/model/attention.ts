@@ -27,6 +27,8 @@ const ADVICE = new Map([
   ['losing data', 'Records were lost in the last 5 minutes, or an exporter is stalled.'],
   ['restart loop', 'The collector keeps restarting.'],
   ['source stopped', 'A steady source has fallen silent. Check that the collector can still read it.'],
+  ['tied', 'Two families select it with the same precedence. Raise one, or narrow a selector.'],
+  ['token not accepted', 'Gets no config. Open the agent to accept its token.'],
 ])
 
 /** An agent that has failed and is unhealthy is one problem, so it counts only as failed. */

@@ -67,6 +67,7 @@ export function mergeRoles(groups: DiffGroup[]): DiffGroup[] {
 export const isRoutine = (preview: PreviewResponse) =>
   !preview.needsReach &&
   !preview.beforeCanary &&
+  preview.newTokens.length === 0 &&
   [preview.requirements, preview.conflicts, preview.missingRegions, preview.takeoverCounts, preview.leftOut].every(
     ({ length }) => length === 0,
   )

@@ -4,22 +4,19 @@ import { addTerm, term } from './selector'
 
 const PRECEDENCE_STEP = 100n
 
-/** No two families can have the same precedence. A team sees only its own, so its name sets it apart from the others. */
-export function nextPrecedence(families: { precedence: bigint }[], team = ''): bigint {
-  const highest = families.reduce((max, it) => (it.precedence > max ? it.precedence : max), 0n)
-  const offset = Array.from(team).reduce((hash, it) => (hash * 31 + it.charCodeAt(0)) % 997, 0)
-  return highest + PRECEDENCE_STEP + (team && highest === 0n ? BigInt(offset * 10 + 1) : 0n)
-}
+/** A precedence that outranks all of these families. */
+export const nextPrecedence = (families: { precedence: bigint }[]) =>
+  families.reduce((max, it) => (it.precedence > max ? it.precedence : max), 0n) + PRECEDENCE_STEP
 
 /** The server refuses a team's selector without this term. */
 const ofTeam = (selector: string, team?: string) => (team ? addTerm(selector, term('label:team', team)) : selector)
 
-export const familyTemplate = (selector: string, precedence: bigint, team?: string) => `apiVersion: muster/v1
+/** A family needs a `precedence` only to take agents from another. */
+export const familyTemplate = (selector: string, precedence?: bigint, team?: string) => `apiVersion: muster/v1
 kind: Family
 metadata:
   name: ${team ? `${team}-family\n  owner: ${JSON.stringify(team)}` : 'my-family'}
-spec:
-  precedence: ${precedence}
+spec:${precedence === undefined ? '' : `\n  precedence: ${precedence}`}
   roles:
     - name: agent
       selector: ${JSON.stringify(ofTeam(selector || 'role = agent', team))}

@@ -73,7 +73,7 @@ export default function FreezesPage() {
   return (
     <Page
       title="Freezes"
-      description="No wave starts during a freeze. Rollbacks and urgent plans ignore it."
+      description="No wave starts during a freeze. Rollbacks, urgent masking and break-glass pass it."
       actions={
         <>
           <Tabs compact label="View" param="view" options={VIEWS} />

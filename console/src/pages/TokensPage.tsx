@@ -2,6 +2,7 @@ import { useState } from 'react'
 import { useDenial } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
+import { AcceptToken } from '../components/AcceptToken'
 import { LabelChips } from '../components/Chips'
 import { NewToken, SecretNotice, type Issued } from '../components/NewToken'
 import type { Token } from '../gen/muster/v1/admin_pb'
@@ -50,6 +51,7 @@ export default function TokensPage() {
           enumLabel(OperatorRole, operatorRole) + (team && `@${team}`)
         ),
     },
+    { header: 'Accepted by', layout: 'wrap', cell: ({ acceptedBy }) => acceptedBy.join(', ') },
     { header: 'Created', cell: ({ createdMs }) => <Time ms={createdMs} /> },
     { header: 'By', cell: ({ createdBy }) => createdBy },
     { header: 'Expires', cell: ({ expiresMs }) => <Time ms={expiresMs} unset="never" /> },
@@ -76,9 +78,7 @@ export default function TokensPage() {
                   rows={tokens}
                   columns={columns}
                   rowId={({ name, createdMs }) => `${name}/${createdMs}`}
-                  empty={
-                    <Empty title="No tokens">The server requires them only when it runs with --require-tokens.</Empty>
-                  }
+                  empty={<Empty title="No tokens">Only root and the server's own user can connect without one.</Empty>}
                 />
                 <Pager next={nextPageToken} />
               </>
@@ -90,10 +90,14 @@ export default function TokensPage() {
   )
 }
 
-function TokenActions({ token: { name, revokedMs }, onSecret }: { token: Token; onSecret: (issued: Issued) => void }) {
+function TokenActions({ token, onSecret }: { token: Token; onSecret: (issued: Issued) => void }) {
+  const { name, kind, revokedMs, acceptedBy } = token
   const disabledReason = revokedMs > 0n ? 'The token is revoked.' : undefined
   return (
     <div className="row end nowrap">
+      {kind !== 'operator' && (
+        <AcceptToken token={name} withdrawable={acceptedBy.length > 0} disabledReason={disabledReason} />
+      )}
       <Action
         label="Rotate"
         title={`Rotate ${name}`}

@@ -109,11 +109,13 @@ impl AdminService for Api {
             false,
             (request.page_size, &request.page_token),
         )?;
+        let mut accepted_by = control::ops::tokens::accepted_by(&documents);
+        let mut view = |token: &store::Token| api::Token {
+            accepted_by: accepted_by.remove(token.name.as_str()).unwrap_or_default(),
+            ..token_view(token)
+        };
         Ok(Response::new(api::ListTokensResponse {
-            tokens: tokens
-                .iter()
-                .map(|token| token_view(&token.value))
-                .collect(),
+            tokens: tokens.iter().map(|token| view(&token.value)).collect(),
             next_page_token,
         }))
     }
@@ -124,6 +126,14 @@ impl AdminService for Api {
     ) -> Result<Response<api::RotateTokenResponse>, Status> {
         let actor = self.require(&request, Act::ManageTokens)?;
         Ok(Response::new(self.rotate(request.get_ref(), &actor).await?))
+    }
+
+    async fn accept_token(
+        &self,
+        request: Request<api::AcceptTokenRequest>,
+    ) -> Result<Response<api::Token>, Status> {
+        let actor = self.require(&request, Act::Edit)?;
+        Ok(Response::new(self.accept(request.get_ref(), &actor).await?))
     }
 
     async fn revoke_token(

@@ -267,7 +267,7 @@ impl<'a> Inputs<'a> {
             number: requested.number,
             ..target?
         });
-        let precedence = documents.precedence(&revision);
+        let precedence = revision.precedence;
         let (mut candidates, unknown_builds) = cx
             .complete(|| candidates(cx, name, precedence, &revision))?
             .map_err(Error::Read)?;

@@ -3,6 +3,7 @@
 //! The control leader describes the rules and the families' configs in a [`scope::Scope`]. Each partition then reads every
 //! distinct effective config once, and judges its agents in one pass.
 
+pub mod claims;
 pub mod drift;
 mod groups;
 mod reach;

@@ -29,6 +29,8 @@ pub enum Exclusion {
     LacksComponents,
     /// The variables have no row for it, or its key has changed.
     OtherRow,
+    /// Its role no longer accepts its token.
+    TokenNotAccepted,
     /// It has been given another uid.
     Reassigned,
     /// After a restore it runs a config that the store did not give it last. An operator must retry it.
@@ -51,6 +53,7 @@ pub struct Circumstances {
     pub many_collectors: bool,
     pub lacks_components: bool,
     pub other_row: bool,
+    pub token_not_accepted: bool,
     pub conflict: bool,
 }
 
@@ -76,6 +79,9 @@ pub fn exclusion(c: &Circumstances) -> Option<Exclusion> {
     }
     if !c.accepts {
         return Some(Exclusion::DoesNotAccept);
+    }
+    if c.token_not_accepted {
+        return Some(Exclusion::TokenNotAccepted);
     }
     if c.was_offered {
         return None;
@@ -223,6 +229,7 @@ impl Exclusion {
             Exclusion::OtherRow => {
                 "its key has changed or has no row: restore the key, add a row, or accept the change"
             }
+            Exclusion::TokenNotAccepted => "its role does not accept its token",
             Exclusion::Reassigned => "it speaks with a new uid now",
             Exclusion::Conflict => {
                 "it runs a config that is not what this restored server gave it last: look at it, then `muster agents retry` it"

@@ -32,6 +32,12 @@ pub fn next_precedence(taken: impl Iterator<Item = i64>) -> i64 {
     taken.max().unwrap_or(0).saturating_add(10)
 }
 
+/// Whether another family than `name` claims one of these agents, so that the imported family needs a precedence.
+pub fn is_contested(name: &str, agents: &[proto::api::AgentDetail]) -> bool {
+    let mut claims = agents.iter().flat_map(|agent| &agent.claims);
+    claims.any(|claim| claim.split(':').next() != Some(name))
+}
+
 /// Validates a family name.
 pub fn family_name(name: &str) -> Result<String, otelconfig::family::Error> {
     otelconfig::family::check_name("family", name).map(|()| name.to_owned())
@@ -239,7 +245,7 @@ pub fn own_selector(detail: &api::AgentDetail) -> Option<String> {
 /// Writes the manifest as YAML, with `notes` as leading comments. Each note must be a single line.
 pub fn manifest(
     name: &str,
-    precedence: i64,
+    precedence: Option<i64>,
     selector: &str,
     import: &Import,
     notes: &[String],
@@ -264,7 +270,7 @@ pub struct Settings {
 /// As [`manifest`], with more settings.
 pub fn manifest_with(
     name: &str,
-    precedence: i64,
+    precedence: Option<i64>,
     selector: &str,
     import: &Import,
     notes: &[String],
@@ -283,6 +289,7 @@ pub fn manifest_with(
         .iter()
         .map(|(key, it)| format!("\n  {key}: {it}"));
     let settings = String::from_iter(settings);
+    let precedence = precedence.map_or_else(String::new, |it| format!("\n  precedence: {it}"));
     let local = if import.replaces_local {
         "\n      localConfig: replace"
     } else {
@@ -293,8 +300,7 @@ pub fn manifest_with(
 kind: Family
 metadata:
   name: {}{owner}
-spec:
-  precedence: {precedence}{telemetry}{settings}
+spec:{precedence}{telemetry}{settings}
   roles:
     - name: agent
       selector: {}{local}",

@@ -181,17 +181,11 @@ fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {
         Some(other) => {
             reader.mistake(
                 "spec.precedence",
-                format!(
-                    "is {}: expected a whole number that no other family uses",
-                    other.kind()
-                ),
+                format!("is {}: expected a whole number", other.kind()),
             );
             None
         }
-        None => {
-            reader.mistake("spec.precedence", "is missing: set a whole number that no other family uses; the highest precedence wins when families overlap");
-            None
-        }
+        None => Some(0),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `kind: Policy`.
 
 use otelconfig::family::check_name;
-use otelconfig::policy::FleetPolicy;
+use otelconfig::policy::{FleetPolicy, Omitted};
 use otelconfig::search::Search;
 use otelconfig::value::{Map, Value};
 
@@ -45,7 +45,12 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
         rules.filter_map(|(at, it)| rules::policy(it, &format!("spec.rules[{at}]"), reader));
     let policy = FleetPolicy {
         rules: rules.collect(),
-        enforced: mode.as_deref() == Some("enforce"),
+        enforced: mode.as_deref() != Some("warn"),
+        omitted: Omitted {
+            mode: mode.is_none(),
+            unknown_destinations: spec.contains_key("destinations")
+                && !spec.contains_key("unknownDestinations"),
+        },
         destinations: reader.words(spec, "spec", "destinations"),
         refuses_unknown: refuses_unknown(spec, reader),
         tests: leak_tests::read(spec, reader),
@@ -101,7 +106,7 @@ fn refuses_unknown(spec: &Map, reader: &mut Reader) -> bool {
             format!("is `{other}`: use `warn` or `refuse`"),
         ),
     }
-    choice.as_deref() == Some("refuse")
+    spec.contains_key("destinations") && choice.as_deref() != Some("warn")
 }
 
 /// The fields of `spec`.
@@ -111,11 +116,14 @@ pub(super) fn write(policy: &FleetPolicy) -> Map {
     let rules = Value::List(policy.rules.iter().map(write::policy).collect());
     fields.extend((!policy.rules.is_empty()).then(|| ("rules".to_owned(), rules)));
     fields.extend(texts("destinations", &policy.destinations));
-    fields.extend(
-        policy
-            .refuses_unknown
-            .then(|| ("unknownDestinations".to_owned(), text("refuse"))),
-    );
+    if !policy.destinations.is_empty() {
+        let choice = if policy.refuses_unknown {
+            "refuse"
+        } else {
+            "warn"
+        };
+        fields.insert("unknownDestinations".to_owned(), text(choice));
+    }
     fields.extend(leak_tests::write(&policy.tests));
     fields.extend(exceptions::write(&policy.exceptions));
     fields

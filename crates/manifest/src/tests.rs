@@ -94,7 +94,7 @@ fn a_config_file_that_was_not_sent_is_named() {
 #[test]
 fn every_mistake_is_told_at_once() {
     let text = mistakes(
-        "apiVersion: muster/v1\nkind: Family\nmetadata: {name: x}\nspec: {roles: [{name: a, selector: \"a ==\", config: 1}]}",
+        "apiVersion: muster/v1\nkind: Family\nmetadata: {name: x}\nspec: {precedence: high, roles: [{name: a, selector: \"a ==\", config: 1}]}",
     );
     assert!(
         text.contains("precedence") && text.contains("selector") && text.contains("config"),

@@ -119,10 +119,10 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
             role(name, &authored, files.as_deref_mut())
         })
         .collect();
-    let mut fields = map([
-        ("precedence", Value::Int(*precedence)),
-        ("roles", Value::List(roles)),
-    ]);
+    let mut fields = map([("roles", Value::List(roles))]);
+    if *precedence != 0 {
+        fields.insert("precedence".to_owned(), Value::Int(*precedence));
+    }
     if let Some(variables) = variables {
         fields.insert("variables".to_owned(), super::variables::write(variables));
     }

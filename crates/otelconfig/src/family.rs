@@ -114,18 +114,6 @@ pub enum Error {
         /// Roles on it.
         roles: Vec<String>,
     },
-    /// Precedence decides between families: two with the same could not be told apart.
-    #[error(
-        "family `{family}` has precedence {precedence}, which family `{other}` has already: choose another number"
-    )]
-    SamePrecedence {
-        /// Family.
-        family: String,
-        /// As given.
-        precedence: i64,
-        /// Who has it.
-        other: String,
-    },
     /// Agents that would not know what to run.
     #[error("roles {} of family `{family}` match the same {}: make their selectors exclude each other", roles.join(" and "), named(*agents, examples))]
     Overlap {
@@ -222,23 +210,6 @@ pub fn check(family: &str, roles: &[Role]) -> Vec<Error> {
     }
     errors.extend(order(family, roles).err());
     errors
-}
-
-/// Is this precedence free? `others` are the other families with theirs.
-pub fn check_precedence<'a>(
-    family: &str,
-    precedence: i64,
-    others: impl IntoIterator<Item = (&'a str, i64)>,
-) -> Result<(), Error> {
-    let mut others = others.into_iter();
-    match others.find(|(name, theirs)| *theirs == precedence && *name != family) {
-        None => Ok(()),
-        Some((other, _)) => Err(Error::SamePrecedence {
-            family: family.to_owned(),
-            precedence,
-            other: other.to_owned(),
-        }),
-    }
 }
 
 /// Roles in the order in which they go: each after those it names, otherwise as written.

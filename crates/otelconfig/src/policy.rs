@@ -22,6 +22,15 @@ pub struct FleetPolicy {
     pub tests: Vec<LeakTest>,
     #[serde(default)]
     pub exceptions: Vec<Exception>,
+    #[serde(skip)]
+    pub omitted: Omitted,
+}
+
+/// The keys that a policy's manifest leaves to their defaults. This is not stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Omitted {
+    pub mode: bool,
+    pub unknown_destinations: bool,
 }
 
 impl FleetPolicy {

@@ -46,6 +46,7 @@ fn a_policy_only_warns_a_wholly_excepted_family_until_the_day_begins() {
         rules: vec![],
         destinations: vec![],
         refuses_unknown: false,
+        omitted: Default::default(),
         tests: vec![],
         exceptions: vec![whole, until_june("web", Some("env=lab".parse().unwrap()))],
     };

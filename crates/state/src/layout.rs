@@ -21,7 +21,7 @@ const SLOTS: usize = 1024;
 pub const DEFAULT_REGION: &str = "default";
 
 /// The label that names an agent's region, unless that is [`DEFAULT_REGION`].
-pub const REGION_LABEL: &str = "muster.region";
+pub use fleet::desired_state::REGION_LABEL;
 
 pub const DEFAULT_PARTITIONS: u32 = 8;
 pub const DEFAULT_REPLICATION_FACTOR: u32 = 3;

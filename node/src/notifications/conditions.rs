@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use control::compliance;
 use control::revisions::pending_approvals::still_missing;
-use control::survey::{Group, GroupKey};
+use control::survey::{Group, GroupKey, claims};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Check;
 use otelconfig::gaps::Cause;
@@ -112,6 +112,17 @@ impl Watcher {
             hold_ms: |_| 0,
             find: |node| Ok(super::delivery::stopped_sources(node)),
             batch: Some("new stopped source"),
+            audit: None,
+        }
+    }
+
+    pub(super) fn waiting_tokens() -> Self {
+        Watcher {
+            kind: EventType::TokenWaiting,
+            known: Known::new(usize::MAX),
+            hold_ms: |_| 0,
+            find: |node| Ok(claims::waiting(node).iter().map(waiting_token).collect()),
+            batch: Some("new waiting token"),
             audit: None,
         }
     }
@@ -312,6 +323,30 @@ fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -
             "revision": rollout.to,
             "kind": kind,
             "reason": one_line(reason),
+            "command": command,
+        }),
+    }
+}
+
+fn waiting_token(waiting: &claims::WaitingToken) -> Condition {
+    let claims::WaitingToken {
+        family,
+        role,
+        token,
+        agents,
+    } = waiting;
+    let command = format!("muster tokens accept {token} {family}/{role}");
+    Condition {
+        key: key(&[family, role, token]),
+        text: format!(
+            "No config for {} with token {token}. To allow it: {command}",
+            plural(*agents, "agent")
+        ),
+        data: json!({
+            "family": family,
+            "role": role,
+            "token": token,
+            "agents": agents,
             "command": command,
         }),
     }

@@ -98,11 +98,20 @@ async fn who_waits_to_be_taken_over_is_served_by_the_rollout_of_the_family_that_
             rollout.state == "running" && !rollout.waiting.is_empty()
         })
         .await;
-    // Only an urgent plan takes agents from a frozen family.
+    // Only break-glass takes agents from a frozen family.
     let urgent = plan("now", &["size: 1, soak: 1h", "size: 100%"], "");
     scene.apply(&urgent.replace("spec:\n", "spec:\n  urgent: true\n"));
     scene.cli.ok(&[
-        "rollout", "start", "special", "--plan", "now", "--yes", "--reach", "2",
+        "rollout",
+        "start",
+        "special",
+        "--plan",
+        "now",
+        "--yes",
+        "--reach",
+        "2",
+        "--break-glass",
+        "incident",
     ]);
     let special = scene.api.delivery_hash("special", "agent").await;
     scene.until_offered(&special, 1).await;

@@ -242,7 +242,7 @@ async fn glass_is_broken_with_an_urgent_plan_and_a_reason_and_leaves_a_review_to
         .find(|entry| entry.action == "rollout.start")
         .unwrap();
     assert!(
-        started.detail.contains("without approvals") && started.detail.contains("cards leak"),
+        started.detail.contains("break-glass") && started.detail.contains("cards leak"),
         "{}",
         started.detail
     );
@@ -887,23 +887,6 @@ async fn what_has_changed_since_is_refused_with_its_name_and_a_way_out() {
     let said = scene.refused(&stop);
     assert!(
         said.contains("no config was ever delivered to it: stop it on its host"),
-        "{said}"
-    );
-
-    let of = |name: &str, precedence, marker| {
-        family(
-            name,
-            precedence,
-            &[role("agent", "role = agent", &config(marker))],
-        )
-    };
-    scene.apply(&of("first", 30, "one"));
-    scene.apply(&of("first", 40, "two"));
-    scene.apply(&of("second", 30, "one"));
-    let old = ["rollout", "start", "first", "--revision", "1", "--yes"];
-    let said = scene.refused(&old);
-    assert!(
-        said.contains("has precedence 30, which family second now uses"),
         "{said}"
     );
 

@@ -438,7 +438,6 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
     let after = |after: &str| good().replace("after: []", &format!("after: [{after}]"));
     vec![
         (edge("role =="), &["spec.roles[0].selector: invalid selector `role ==`"]),
-        (good().replace("precedence: 77", "precedence: 10"), &["has precedence 10, which family `edge` has already", "choose another number"]),
         (good().replace("precedence: 77", "presedence: 77"), &["unknown key `presedence`"]),
         (overlapping(), &["roles agent and also of family `new` match the same agents", "make their selectors exclude each other"]),
         (spec("policies: [{forbid: {kind: exporter, component: debug}, where: 'role =='}]"), &["spec.policies[0].where: invalid selector `role ==`"]),

@@ -83,7 +83,7 @@ fn rows(list: &Value, fields: &[&str]) -> Vec<String> {
 async fn each_violation_has_its_cause_and_an_unknown_config_is_not_compliant() {
     let scene = Scene::of(3).await;
     scene.stable("old").await;
-    scene.apply(&policy(NO_OLD_EXPORTER));
+    scene.apply(&policy(&format!("mode: warn, {NO_OLD_EXPORTER}")));
     let report = compliance(&scene, "", 9);
     assert_eq!(
         rows(&report["groups"], &["rule", "family", "cause"]),
@@ -150,7 +150,7 @@ async fn an_enforced_policy_blocks_apply_and_start_but_not_going_back() {
         );
     };
     let rules = format!("{NO_OLD_EXPORTER}, destinations: ['*.corp.example']");
-    scene.apply(&policy(&rules));
+    scene.apply(&policy(&format!("mode: warn, {rules}")));
     warns("vendor.example:4317", "not an allowed destination");
 
     scene.apply(&policy(&format!("mode: enforce, {rules}")));
@@ -204,7 +204,7 @@ async fn a_new_violation_is_announced_for_its_family_and_an_overlay_completes_on
     );
     scene.apply(OVERLAY);
     scene.complete("overlay/mask").await;
-    scene.apply(&policy(NO_OLD_EXPORTER));
+    scene.apply(&policy(&format!("mode: warn, {NO_OLD_EXPORTER}")));
 
     let events = receiver.until("security", 200, 2).await;
     let events = Value::from_iter(events.iter().map(|event| event.json()));

@@ -33,6 +33,50 @@ async fn compliance_names_each_violation_until_an_overlay_closes_the_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_policy_enforces_and_a_stored_one_keeps_what_its_manifest_omits() {
+    let scene = Scene::of(1).await;
+    let apply = |spec: &str| {
+        let head = "apiVersion: muster/v1\nkind: Policy\nmetadata: {name: egress}";
+        let file = scene
+            .server
+            .write("policy.yaml", &format!("{head}\nspec: {{{spec}}}\n"));
+        scene.cli.apply(&file)["results"][0]["change"].clone()
+    };
+    let exported = || scene.cli.ok(&words("policies export egress"));
+    let is_strict = || exported().contains("enforce") && exported().contains("refuse");
+
+    apply("destinations: [a.example]");
+    assert!(is_strict(), "{}", exported());
+
+    apply("destinations: [a.example], mode: warn, unknownDestinations: warn");
+    assert_eq!(apply("destinations: [a.example]"), "unchanged");
+
+    apply("destinations: [b.example]");
+    assert!(is_strict(), "{}", exported());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_urgent_overlay_passes_a_freeze_only_if_it_masks() {
+    let scene = three_families().await;
+    let urgent = plan("now", &["size: 1, soak: 500ms", "size: 100%"], "");
+    scene.apply(&urgent.replace("spec:\n", "spec:\n  urgent: true\n"));
+    scene
+        .cli
+        .ok(&words("freeze set sale --reason sale --for 1h"));
+
+    let waits = |overlay: &str| {
+        scene.apply(overlay);
+        let preview = json(&scene, "preview overlay/mask --plan now");
+        preview["requirements"].to_string().contains("sale")
+    };
+    let head = "apiVersion: muster/v1\nkind: Overlay\nmetadata: {name: mask}";
+    let sensitive =
+        |action| format!("{head}\nspec: {{sensitive: {{action: {action}, patterns: [email]}}}}\n");
+    assert!(waits(&sensitive("count")));
+    assert!(!waits(&sensitive("mask")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_source_owns_overlays_and_policies_until_it_releases_them() {
     let scene = Scene::of(1).await;
     let both = [policy("warn"), overlay(PATTERN, "")].join("---\n");

@@ -2,6 +2,7 @@ import { Link, useNavigate, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
+import { WaitingToken } from '../../components/AcceptToken'
 import { AgentActions } from '../../components/AgentActions'
 import { CollectorErrors } from '../../components/CollectorErrors'
 import type { Agent } from '../../gen/muster/v1/agents_pb'
@@ -94,6 +95,7 @@ export default function AgentPage() {
                   the commands.
                 </Notice>
               )}
+              <WaitingToken conditions={agent.conditionReasons} />
               <ExportsNothing agent={agent} />
               {agent.deliveryStatus?.problems.map((problem, index) => {
                 const { label, tone } = problemStatus(problem)

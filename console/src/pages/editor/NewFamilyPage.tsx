@@ -48,7 +48,7 @@ function FromSelector({ families }: { families: Family[] }) {
     { ...ONCE, enabled: copy !== '' },
   )
   const [team] = useTeams()
-  const precedence = nextPrecedence(families, team)
+  const precedence = nextPrecedence(families)
   const editor = (text: string) => <ManifestEditor title="New family" parent={PARENT} initialText={text} />
 
   if (copy)
@@ -65,7 +65,7 @@ function FromSelector({ families }: { families: Family[] }) {
         }
       </Loaded>
     )
-  if (!asks) return editor(familyTemplate(selector, precedence, team))
+  if (!asks) return editor(familyTemplate(selector, selector ? precedence : undefined, team))
   return (
     <Loaded query={owners}>
       {({ groups }) => {
@@ -74,7 +74,7 @@ function FromSelector({ families }: { families: Family[] }) {
         return owned.length > 0 ? (
           <Choice selector={selector} owners={owned} />
         ) : (
-          editor(familyTemplate(selector, precedence, team))
+          editor(familyTemplate(selector, groups.some(({ value }) => value !== '') ? precedence : undefined, team))
         )
       }}
     </Loaded>

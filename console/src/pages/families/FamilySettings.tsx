@@ -3,6 +3,7 @@ import { call, rpc } from '../../api/client'
 import { AuditLink } from '../../components/links'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
+import { plural } from '../../model/format'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
 import { Card, Facts } from '../../ui/Page'
@@ -23,7 +24,7 @@ export function FamilySettings({ family }: { family: Family }) {
           facts={{
             Team: family.owner,
             'Managed by': family.source ? `Git source ${family.source}` : 'API and console',
-            Precedence: String(family.precedence),
+            Precedence: `${family.precedence}${family.tied > 0n ? `, tied with another family for ${plural(family.tied, 'agent')}` : ''}`,
             Approvals: String(family.approvals),
             'Owner change': family.ownerChange,
             Drift: family.driftPolicy,

@@ -19,6 +19,7 @@ export const EVENTS = [
   EventType.SOURCE_STOPPED,
   EventType.INCIDENT_STARTED,
   EventType.INCIDENT_ENDED,
+  EventType.TOKEN_WAITING,
 ]
 
 export function AddWebhook({ onSecret }: { onSecret: (issued: Issued) => void }) {

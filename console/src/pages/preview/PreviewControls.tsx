@@ -2,6 +2,7 @@ import { useEffect, useEffectEvent } from 'react'
 import { useLocation, useNavigate } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
+import { parseList } from '../../components/AcceptToken'
 import { namedQuery, POLL, useApi, usePolled } from '../../api/query'
 import { Approve, Reject } from '../../components/ReviewActions'
 import { FailureNotice } from '../../components/RevisionFailure'
@@ -128,6 +129,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
             withoutRegions: preview.missingRegions,
             skipFamilies: blocked,
             withoutAgents: value('withoutAgents') !== '',
+            acceptTokens: parseList(value('acceptTokens')),
             reason: value('reason'),
             idempotencyKey,
           })
@@ -144,6 +146,13 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
             label="No agent matches yet. Make it stable untested, for the first agents that connect"
             name="withoutAgents"
             required
+          />
+        )}
+        {hasNoAgents && (
+          <TextField
+            label="Tokens to accept"
+            name="acceptTokens"
+            hint="Of the agents that will connect. Separate several with commas."
           />
         )}
         {preview.needsReach && (
@@ -169,11 +178,11 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
             required
           />
         )}
-        {needsApproval && urgent && mayBreakGlass && (
+        {(needsApproval || requires(preview, RequirementKind.FREEZE)) && urgent && mayBreakGlass && (
           <TextField
-            label="Reason to skip approvals"
+            label="Reason to skip approvals and freezes"
             name="breakGlass"
-            hint="Leave empty to wait for approvals. Another operator must review a skip afterwards."
+            hint="Leave empty to wait for them. Another operator must review a skip afterwards."
           />
         )}
       </Action>

@@ -61,12 +61,19 @@ export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
 }
 
 function FamilyPreviewCards({ preview }: { preview: PreviewResponse }) {
-  const { leftOut, overlays } = preview
+  const { leftOut, overlays, newTokens } = preview
   return (
     <>
       {overlays.length > 0 && (
         <Notice tone="info" title="Delivered with overlays">
           <OverlayLinks overlays={overlays} />
+        </Notice>
+      )}
+      {newTokens.length > 0 && (
+        <Notice tone="info" title="Starting the rollout accepts these tokens">
+          {newTokens
+            .map(({ token, role, agents }) => `${token} for role ${role} (${plural(agents, 'agent')})`)
+            .join(', ')}
         </Notice>
       )}
       <PreviewReach preview={preview} />

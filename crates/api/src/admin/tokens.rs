@@ -1,9 +1,9 @@
 //! Creates and revokes operator, agent and enrolment tokens.
 
-use control::typed;
+use control::{ops, typed};
 use fleet::governance::actor::{Role, is_reserved};
 use fleet::governance::grants::{Grant, is_signed_in};
-use partition::ledger::{act, now_ms, once, put, put_any, table};
+use partition::ledger::{act, entry, now_ms, once, put, put_any, table};
 use proto::token::{ENROLMENT, OPERATOR, SCOPED_OPERATOR};
 use proto::{api, store};
 use rand::RngCore;
@@ -11,6 +11,7 @@ use tonic::Status;
 
 use crate::Api;
 use crate::errors::not_found;
+use crate::operations::status;
 
 /// A call that returns a secret can be retried for this long. The retry gets a new secret.
 pub(super) const RETRY_WINDOW_MS: u64 = 600_000;
@@ -46,6 +47,7 @@ pub(super) fn token_view(t: &store::Token) -> api::Token {
             .filter(|end| t.revoked_ms == 0 && *end > now_ms())
             .unwrap_or(0),
         last_admin: false,
+        accepted_by: vec![],
         operator_role: Role::parse(role)
             .map(typed::operator_role)
             .unwrap_or_default()
@@ -126,6 +128,13 @@ impl Api {
     ) -> Result<api::CreateTokenResponse, Status> {
         let (kind, role) = kind_and_role(&request, actor)?;
         let detail = match role.as_str() {
+            "" if !request.accept.is_empty() => {
+                format!(
+                    "kind {}, accepted by {}",
+                    request.kind,
+                    request.accept.join(", ")
+                )
+            }
             "" => format!("kind {}", request.kind),
             role => format!("kind {}, role {role}", request.kind),
         };
@@ -164,11 +173,40 @@ impl Api {
             writes.push(put_any(table::ENROLMENT, name, &enrolment));
         }
         let event = act(actor, "token.create", format!("token/{name}"), detail);
-        self.commit_audited(String::new(), writes, event).await?;
+
+        // Tokens that are created at the same time can name the same family.
+        let stored = self.update_control("", |documents| {
+            let accepted = ops::tokens::acceptance(documents, &token, &request.accept);
+            let writes = [writes.clone(), accepted.map_err(status)?].concat();
+            Ok((Some(entry(writes, vec![event.clone()])), ()))
+        });
+        stored.await?;
         Ok(api::CreateTokenResponse {
-            token: Some(token_view(&token)),
+            token: Some(self.with_roles(&token)),
             secret,
         })
+    }
+
+    pub(super) async fn accept(
+        &self,
+        request: &api::AcceptTokenRequest,
+        actor: &str,
+    ) -> Result<api::Token, Status> {
+        let accepted = ops::tokens::accept(&self.node, request, actor);
+        accepted.await.map_err(status)?;
+
+        let found = self.node.control.read().tokens.get(&request.name).cloned();
+        let found = found.ok_or_else(|| not_found("token", &request.name, "tokens list"))?;
+        Ok(self.with_roles(&found.value))
+    }
+
+    fn with_roles(&self, token: &store::Token) -> api::Token {
+        let documents = self.node.control.read();
+        let accepted_by = ops::tokens::accepted_by(&documents).remove(token.name.as_str());
+        api::Token {
+            accepted_by: accepted_by.unwrap_or_default(),
+            ..token_view(token)
+        }
     }
 
     pub(super) async fn revoke(

@@ -122,7 +122,7 @@ pub(super) fn import(
             refused("it reports no host.name or service.instance.id; give a selector")
         })?;
     let in_use = documents.families.values().map(|doc| doc.value.precedence);
-    let precedence = import::next_precedence(in_use);
+    let precedence = import::is_contested(&name, agents).then(|| import::next_precedence(in_use));
     let notes = import::notes(&imported, |text| {
         text.escape_debug()
             .to_string()

@@ -9,7 +9,7 @@ use control::preview::plan_of;
 use control::revisions::approvals::check_approvals;
 use control::revisions::compose::refs;
 use control::revisions::{checks, history};
-use control::survey::drift;
+use control::survey::{claims, drift};
 use control::typed;
 use fleet::offer::AgentState;
 use fleet::reasons::describe_gate;
@@ -54,7 +54,11 @@ impl Api {
         let (tallies, unreadable) = self
             .node
             .partial(|| drift::tallies(&self.node, &stored.name));
-        self.family_view(self.live_family(stored, tallies, &unreadable), &unreadable)
+        let (tied, _) = self.node.partial(|| claims::tied(&self.node, &stored.name));
+        api::Family {
+            tied,
+            ..self.family_view(self.live_family(stored, tallies, &unreadable), &unreadable)
+        }
     }
 
     fn add_counts(&self, view: &mut api::Family, tallies: &[Tally]) {

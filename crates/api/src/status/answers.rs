@@ -16,7 +16,9 @@ use proto::api::{
 const GOOD: ClaimLevel = ClaimLevel::Ok;
 
 /// Conditions that do not clear by themselves, other than those about the flow of data.
-const LASTING_CONDITIONS: [&str; 7] = [
+const LASTING_CONDITIONS: [&str; 9] = [
+    "token not accepted",
+    "tied",
     "owner changing",
     "ambiguous role",
     "conflict",

@@ -132,7 +132,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         | "GetBudget" | "ListSources" | "ListExpectations" | "GetCoverage" | "ListWebhooks"
         | "ListDeliveries" => (Read, FleetOnly),
         "DeletePlan" | "DeleteBudget" | "Adopt" | "SetExpectation" | "DeleteExpectation" | "AddWebhook"
-        | "RemoveWebhook" | "TestWebhook" => (Edit, FleetOnly),
+        | "RemoveWebhook" | "TestWebhook" | "AcceptToken" => (Edit, FleetOnly),
         "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
         | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
         "ApplyPlan" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),

@@ -14,7 +14,7 @@ use crate::output::{Format, Output, notice};
 use crate::render::lint::{self as render, Problem, Report, Severity};
 
 const EXAMPLES: &str = "\
-Checks the manifests' structure, their configs and variables, duplicate names and precedences, and
+Checks the manifests' structure, their configs and variables, duplicate names, and
 the policies and overlays among the given files. Exits with 1 if there is an error; warnings pass.
 
 `muster diff` adds the checks that need a server: the agents, stored objects, components' settings,

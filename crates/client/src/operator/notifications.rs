@@ -95,6 +95,8 @@ enum Event {
     DataLost,
     #[value(name = "source.stopped")]
     SourceStopped,
+    #[value(name = "token.waiting")]
+    TokenWaiting,
     #[value(name = "incident.started")]
     IncidentStarted,
     #[value(name = "incident.ended")]
@@ -165,6 +167,7 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         Event::Gap => EventType::CoverageGap,
         Event::Violation => EventType::PolicyViolated,
         Event::DataLost => EventType::DataLost,
+        Event::TokenWaiting => EventType::TokenWaiting,
         Event::SourceStopped => EventType::SourceStopped,
         Event::IncidentStarted => EventType::IncidentStarted,
         Event::IncidentEnded => EventType::IncidentEnded,

@@ -29,7 +29,7 @@ Without --preview, the command prints a new preview and prompts for confirmation
 there is no terminal. It exits with 4 if the preview is stale. A rollout that exceeds the reach
 limit or takes agents from another family requires --reach with the preview's agent count.
 
-If approvals are missing, the rollout waits for them. An admin can skip them with --break-glass and
+The rollout waits for missing approvals and for freezes. An admin can skip both with --break-glass and
 an urgent plan; another operator must then review the rollout (`muster rollout review`).
 
 Examples:
@@ -40,7 +40,7 @@ Examples:
   muster rollout start pii-redaction --supersede continue          # replace the open rollout
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
   muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline
-  muster rollout start prod-1-otel --without-agents                # before its first pod exists
+  muster rollout start prod-1-otel --without-agents --accept-token prod-1
   muster rollout start overlay/personal-data --wait                # in stages across families
   muster rollout start overlay/personal-data --skip legacy --reason 'retired in May'";
 
@@ -67,12 +67,15 @@ pub struct StartArgs {
     /// Revision to roll out [default: the preview's, or the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
-    /// Start an urgent plan without its required approvals and record this reason (admins only)
+    /// Start an urgent plan without its approvals or during a freeze, and record this reason (admins only)
     #[arg(long, value_name = "REASON", value_parser = reason)]
     break_glass: Option<String>,
     /// Start although no agent matches yet: the revision becomes stable untested, and the first agents get it
     #[arg(long)]
     without_agents: bool,
+    /// Let every role serve this token, beside those of the previewed agents (repeatable)
+    #[arg(long, value_name = "NAME")]
+    accept_token: Vec<String>,
     #[command(flatten)]
     options: StartOptions,
 }
@@ -148,6 +151,7 @@ pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Fa
         plan: args.plan,
         break_glass: args.break_glass.unwrap_or_default(),
         without_agents: args.without_agents,
+        accept_tokens: args.accept_token,
         ..Default::default()
     };
     start(request, args.options, client, out).await

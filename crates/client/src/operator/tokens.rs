@@ -17,6 +17,7 @@ Only the secret is printed to stdout. The server stores its hash and cannot show
 
 Examples:
   muster tokens create prod-edge --label env=prod --label role=agent --expires-in 90d > token
+  muster tokens create prod-2 --accept kubernetes > token
   muster tokens create prod-hosts --kind enrolment --label env=prod --expires-in 1d > enrolment.token
   muster tokens create ci --kind operator --role editor
   muster tokens create web-ci --kind operator --role editor --team web";
@@ -29,6 +30,14 @@ pub enum Command {
     /// List tokens, without their secrets
     #[command(alias = "ls", after_help = "Example:\n  muster tokens list")]
     List,
+    /// Let roles serve the agents that have this token
+    #[command(
+        after_help = "Examples:\n  muster tokens accept prod-2 kubernetes/agent\n  muster tokens accept prod-2 kubernetes    # every role"
+    )]
+    Accept(AcceptArgs),
+    /// Stop roles from serving this token; its agents keep the config that they have
+    #[command(after_help = "Example:\n  muster tokens withdraw prod-2 kubernetes")]
+    Withdraw(AcceptArgs),
     /// Give a token a new secret and print it once; the old secret works until the overlap ends
     #[command(
         after_help = "Examples:\n  muster tokens rotate prod-edge --overlap 7d > token\n  muster tokens rotate ci --overlap 0s"
@@ -64,6 +73,15 @@ pub enum Command {
 }
 
 #[derive(Args)]
+pub struct AcceptArgs {
+    /// Name of an agent or enrolment token
+    name: String,
+    /// A family's role, or all of its roles; the family need not exist yet
+    #[arg(required = true, value_name = "FAMILY[/ROLE]")]
+    roles: Vec<String>,
+}
+
+#[derive(Args)]
 pub struct CreateArgs {
     /// Name of the token
     name: String,
@@ -73,6 +91,9 @@ pub struct CreateArgs {
     /// Label to set on every agent that enrols with this token (repeatable)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
     labels: Vec<(String, String)>,
+    /// Let this role, or every role of this family, serve the token's agents (repeatable)
+    #[arg(long, value_name = "FAMILY[/ROLE]", conflicts_with = "role")]
+    accept: Vec<String>,
     /// Validity period, e.g. 12h or 90d [default: no expiry]
     #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
     expires_in: Option<Duration>,
@@ -103,6 +124,8 @@ pub enum Role {
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Create(args) => create(args, client, out).await,
+        Command::Accept(args) => accept(args, false, client, out).await,
+        Command::Withdraw(args) => accept(args, true, client, out).await,
         Command::List => {
             let request = api::ListTokensRequest::default();
             let call = client.call("list tokens", Admin::list_tokens, &request);
@@ -148,6 +171,7 @@ async fn create(args: CreateArgs, client: &Client, out: Output) -> Result<(), Fa
         args.expires_in,
         args.role,
     )?;
+    request.accept = args.accept;
     if let Some(team) = &args.team {
         request.team_role = format!("{}@{team}", std::mem::take(&mut request.role));
     }
@@ -169,6 +193,24 @@ async fn create(args: CreateArgs, client: &Client, out: Output) -> Result<(), Fa
         notice(format!("it expires at {}", timestamp(token.expires_ms)));
     }
     out.show(&response, |response, _| response.secret.clone())
+}
+
+async fn accept(
+    args: AcceptArgs,
+    withdraw: bool,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let verb = if withdraw { "withdraw" } else { "accept" };
+    let action = format!("{verb} token {}", args.name);
+    let request = api::AcceptTokenRequest {
+        name: args.name,
+        roles: args.roles,
+        withdraw,
+    };
+
+    let token = client.call(&action, Admin::accept_token, &request).await?;
+    out.show(&token, |token, _| render::accepted(token))
 }
 
 async fn revoke(name: String, client: &Client, out: Output) -> Result<(), Failure> {
@@ -211,7 +253,7 @@ fn request(
         expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
         idempotency_key: idempotency_key(),
         role: role.map(value_name).unwrap_or_default(),
-        team_role: String::new(),
+        ..Default::default()
     })
 }
 

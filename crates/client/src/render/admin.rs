@@ -12,7 +12,15 @@ pub fn tokens(response: &api::ListTokensResponse, style: &Style) -> String {
     }
     table(
         &[
-            "NAME", "KIND", "ROLE", "LABELS", "STATE", "EXPIRES", "AGE", "BY",
+            "NAME",
+            "KIND",
+            "ROLE",
+            "LABELS",
+            "ACCEPTED BY",
+            "STATE",
+            "EXPIRES",
+            "AGE",
+            "BY",
         ],
         response.tokens.iter().map(|token| {
             let (tone, state) = token_state(token, style);
@@ -24,6 +32,7 @@ pub fn tokens(response: &api::ListTokensResponse, style: &Style) -> String {
                     team => clean(&format!("{}@{team}", token.role)).into(),
                 },
                 key_values(&token.labels).into(),
+                or_dash(&token.accepted_by.join(",")).into(),
                 style.cell(tone, &state),
                 timestamp(token.expires_ms).into(),
                 style.age(token.created_ms).into(),
@@ -31,6 +40,14 @@ pub fn tokens(response: &api::ListTokensResponse, style: &Style) -> String {
             ]
         }),
     )
+}
+
+pub fn accepted(token: &api::Token) -> String {
+    let name = clean(&token.name);
+    match clean(&token.accepted_by.join(", ")) {
+        roles if roles.is_empty() => format!("no role accepts token {name}"),
+        roles => format!("token {name} is accepted by {roles}"),
+    }
 }
 
 /// The notice that `tokens rotate` prints along with the new secret.

@@ -218,7 +218,7 @@ fn debt_words(rollout: &Rollout, debt: &Debt, style: &Style) -> String {
         missing => format!(" ({missing})"),
     };
     let started = format!(
-        "started without approvals by {}: {}{missing}",
+        "started with break-glass by {}: {}{missing}",
         clean(&debt.actor),
         clean(&debt.reason)
     );
@@ -308,7 +308,7 @@ mod tests {
         assert_eq!(
             origin(&owed, &Style::default()),
             [
-                "started without approvals by alice: cards leak (0 of 1 approvals); review pending: muster rollout review r1 --note TEXT"
+                "started with break-glass by alice: cards leak (0 of 1 approvals); review pending: muster rollout review r1 --note TEXT"
             ]
         );
         let paid = Rollout {

@@ -104,7 +104,7 @@ fn head(family: &api::Family, overlays: String, style: &Style) -> String {
         ("Family", style.paint(Tone::Title, &clean(&family.name))),
         ("Owner", clean(&family.owner)),
         ("Source", source),
-        ("Precedence", family.precedence.to_string()),
+        ("Precedence", precedence(family, style)),
         ("Stable", revision(family.stable)),
         ("Overlays", overlays),
         ("Target", revision(family.target)),
@@ -138,6 +138,21 @@ fn head(family: &api::Family, overlays: String, style: &Style) -> String {
         ("Approvals", approvals),
         ("Rollout", clean(&family.rollout)),
     ])
+}
+
+/// Empty for a family that has none and needs none.
+fn precedence(family: &api::Family, style: &Style) -> String {
+    match (family.precedence, family.tied) {
+        (0, 0) => String::new(),
+        (precedence, 0) => precedence.to_string(),
+        (precedence, tied) => {
+            let tie = format!(
+                "tied with another family for {} (muster agents list --state tied)",
+                plural(tied, "agent")
+            );
+            format!("{precedence}, {}", style.paint(Tone::Bad, &tie))
+        }
+    }
 }
 
 fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) -> String {

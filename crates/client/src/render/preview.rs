@@ -51,6 +51,7 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         ("Findings", findings(&other_findings(preview), style)),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
+        ("Tokens to accept", list(&new_tokens(preview))),
         ("Left out", left_out(preview, style)),
         ("Leak tests", test_results(preview, detailed, style)),
     ];
@@ -74,6 +75,15 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         schedule(waves, duration(preview)),
         reach(preview, style)
     )
+}
+
+/// For example, `prod-1 for role agent (30 agents)`.
+fn new_tokens(preview: &api::PreviewResponse) -> Vec<String> {
+    let line = |it: &api::RoleToken| {
+        let agents = plural(it.agents, "agent");
+        format!("{} for role {} ({agents})", it.token, it.role)
+    };
+    preview.new_tokens.iter().map(line).collect()
 }
 
 /// The UIDs of the example agents, whose names the caller looks up.
@@ -114,6 +124,9 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
     ];
     for (option, value) in options.into_iter().filter(|(_, value)| !value.is_empty()) {
         command += &format!(" --{option} {}", shell_quote(value));
+    }
+    for token in &start.accept_tokens {
+        command += &format!(" --accept-token {}", shell_quote(token));
     }
     command += &format!(" --preview {id}");
     if needs_reach(preview) {

@@ -258,7 +258,7 @@ fn gather(
         (
             documents.families.get(&stored.family)?.value.clone(),
             revision.clone(),
-            documents.precedence(revision),
+            revision.precedence,
         )
     };
     let query = ChurnAgents {

@@ -34,6 +34,7 @@ mod quotas;
 pub(crate) mod replaced;
 mod roster;
 mod steps;
+mod tokens;
 pub mod verbs;
 
 use std::pin::pin;
@@ -65,6 +66,8 @@ use roster::{Pass, Roster};
 
 /// The target time between the starts of two reconcile passes.
 const PASS_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause between attempts to record the tokens of older families, which fail while a region is unavailable.
+const TOKENS_INTERVAL: Duration = Duration::from_secs(5);
 /// A timer that is later than this shows a stall of the process, such as a suspended machine.
 const STALL: Duration = Duration::from_secs(2);
 
@@ -103,6 +106,7 @@ impl Controller {
 
     async fn make_passes(&self, jobs: Jobs, stop: &CancellationToken) {
         let (mut pause, mut divider, mut last_term) = (PASS_INTERVAL, quotas::Divider::new(), 0);
+        let mut tokens_checked: Option<Instant> = None;
         while stop.run_until_cancelled(sleep(pause)).await.is_some() {
             let Some(term) = self.leading_term().await else {
                 stop.run_until_cancelled(self.step_down()).await;
@@ -112,6 +116,10 @@ impl Controller {
             divider.set_term(term);
             if std::mem::replace(&mut last_term, term) != term {
                 missed::catch_up(&self.cx).await;
+            }
+            if tokens_checked.is_none_or(|at| at.elapsed() >= TOKENS_INTERVAL) {
+                tokens::record_missing(&self.cx).await;
+                tokens_checked = Some(Instant::now());
             }
             self.term.store(term, Ordering::Relaxed);
             let began = Instant::now();

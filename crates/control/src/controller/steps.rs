@@ -92,7 +92,7 @@ pub(crate) fn promote(
     family.stable = rollout.to;
     // Precedence and settings take effect with their revision, because that is what was approved.
     if let Some(revision) = documents.revision(&rollout.family, rollout.to) {
-        family.precedence = documents.precedence(&revision.value);
+        family.precedence = revision.value.precedence;
         family.settings = settings_to_store(&revision_settings(family, &revision.value));
     }
     family.rollout.clear();

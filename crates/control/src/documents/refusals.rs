@@ -47,6 +47,10 @@ pub enum NotFound {
     Freeze(String),
     #[error("there is no pin `{0}`: list them with `muster pin list`")]
     Pin(String),
+    #[error("there is no token `{0}`: list them with `muster tokens list`")]
+    Token(String),
+    #[error("family {0} has no role `{1}`: see `muster families get {0}`, or name the family alone")]
+    Role(String, String),
     #[error("there is no agent {0}: list them with `muster agents list`")]
     Agent(proto::uid::Uid),
     #[error("there is no region `{0}`: list them with `muster cluster status`")]
@@ -63,6 +67,10 @@ pub enum Invalid {
     TooLong { field: &'static str, bytes: usize },
     #[error("{0} needs a reason: pass --reason")]
     NoReason(&'static str),
+    #[error("no family is named: give FAMILY or FAMILY/ROLE")]
+    NoRoles,
+    #[error("an overlay accepts no tokens: name a family with `muster tokens accept`")]
+    TokensOfOverlay,
     #[error("a review needs a note: describe the findings with --note")]
     NoNote,
     #[error("drafts cannot be activated: omit either --activate or --draft")]
@@ -143,8 +151,14 @@ pub enum Refused {
     SameRegression(String, String),
     #[error("role {1} failed with this config in rollout {0}, and has no agent to test it again: start it once one is connected")]
     FailedWithoutAgents(String, String),
-    #[error("{0} has precedence {1}, which family {2} now uses: apply it with a different precedence")]
-    PrecedenceTaken(RevisionName, i64, String),
+    #[error("token `{0}` is revoked or belongs to an operator: a role accepts agent and enrolment tokens")]
+    NoAgentToken(String),
+    #[error("every role of family {family} accepts token `{token}`: withdraw it from {family}, then accept it for the other roles")]
+    AcceptedByEveryRole { token: String, family: String },
+    #[error("family {0} would accept more than {1} tokens: withdraw unused ones, or let hosts share an enrolment token")]
+    TooManyTokens(String, usize),
+    #[error("{0} families that do not exist have accepted tokens, which is the limit: apply the family first, or withdraw unused tokens")]
+    TooManyFutureFamilies(usize),
     #[error("--without-region names only regions that are available. Unavailable: {}", .0.join(", "))]
     RegionsAvailable(Vec<String>),
     #[error(transparent)]

@@ -18,11 +18,11 @@ use super::outcome::{self, Findings, Outcome};
 use super::transaction::{Transaction, commit};
 use super::unchecked::take_not_checked;
 use super::usage::{self, Usage};
-use super::{Caller, deletion, edits, expected, overlays, releases, sources, validation};
+use super::{Caller, deletion, edits, expected, overlays, policies, releases, sources, validation};
 use crate::context::Context;
 use crate::documents::lookup;
 use crate::documents::refusals::{Conflict, ENTRY_BYTES_MAX, Invalid, Refused};
-use crate::revisions::checks::{self, Precedences};
+use crate::revisions::checks;
 use crate::revisions::compose::{compose_spec, revision_of};
 
 /// Of the list of changes in one audit event.
@@ -82,6 +82,7 @@ async fn check<F: Future<Output = Findings>>(
         if !request.refresh_patterns {
             objects::keep_generated(&documents, &mut manifests);
         }
+        policies::keep_unchanged(&documents, &mut manifests);
         caller.check_apply(&documents, &request.source, &manifests)?;
         releases::check_supported(&documents, &manifests)?;
         let families = objects::families(&manifests);
@@ -252,7 +253,6 @@ fn validate(
     changes: &Changes,
     slow_findings: &Findings,
 ) -> Result<Findings> {
-    let precedences = Precedences::new(documents, manifests, &pruned(changes));
     let (mut all, mut errors) = (Findings::new(), duplicates(manifests));
     for manifest in manifests {
         let is_changed = !matches!(changes.get(&object_of(manifest)), None | Some(Change::Keep));
@@ -280,7 +280,7 @@ fn validate(
             | Manifest::Overlay { .. }
             | Manifest::Policy(_) => {}
             Manifest::Family(family) => {
-                let mut findings = validation::by_itself(documents, &precedences, family);
+                let mut findings = validation::by_itself(documents, family);
                 if validation::is_needed(documents, family) {
                     // It was skipped if it still equalled the latest revision when the slow checks began.
                     let slow = slow_findings.get(&family.name);

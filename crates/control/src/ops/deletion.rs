@@ -92,6 +92,7 @@ pub(super) fn stage_deletion(
         Kind::Family => {
             check_unused(documents, name, "deleted", usage)?;
             check_approved(tx, name)?;
+            super::tokens::stage_deletion(tx, name);
             family_detail(usage, reason)
         }
         Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy => {

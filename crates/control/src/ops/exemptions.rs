@@ -62,8 +62,7 @@ pub(super) fn check_start(
                     || selector.implies(&Selector::from_stored(&it.selector))
             })
         };
-        documents.precedence(next) <= documents.precedence(stable)
-            && next.roles.iter().all(is_selected)
+        next.precedence <= stable.precedence && next.roles.iter().all(is_selected)
     };
     if preview.takeovers.is_empty()
         && (is_return || documents.stable_revision(family).is_some_and(is_within))

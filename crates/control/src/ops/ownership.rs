@@ -226,6 +226,9 @@ fn obstacle(row: &Row, snapshot: &Snapshot, columns: &Columns) -> Option<String>
             Condition::LacksComponents { components, .. } => Some(format!(
                 "its collector lacks {components}; upgrade it first"
             )),
+            Condition::TokenNotAccepted { family, role, token } => Some(format!(
+                "its token is not accepted; run `muster tokens accept {token} {family}/{role}` first"
+            )),
             Condition::NoRow { by, .. } => Some(format!(
                 "that family has no row for its {by}; add one first"
             )),

@@ -153,6 +153,8 @@ pub(super) fn check_overlays(documents: &Documents, preview: &Preview) -> Result
 
 /// The freeze and the overlay that the previewed rollout's first wave would wait for. Approvals are listed apart.
 fn first_wave(documents: &Documents, preview: &Preview, takes_from: &[String]) -> Vec<Waiting> {
+    let overlay = || documents.overlay(&preview.shown.family, preview.shown.revision);
+    let masks = || overlay().is_some_and(|it| it.masking().is_some());
     let change = Change {
         family: &preview.shown.family,
         takes_from,
@@ -160,7 +162,7 @@ fn first_wave(documents: &Documents, preview: &Preview, takes_from: &[String]) -
         approvals: 0,
         exempt: Exempt {
             returns: preview.rollout.direction == Direction::Back,
-            freezes: preview.rollout.plan.urgent,
+            freezes: preview.rollout.plan.urgent && masks(),
             approvals: true,
             overlays: false,
         },

@@ -45,6 +45,20 @@ pub(super) fn check_supported(
         .filter(|it| objects::families(manifests).any(it.is_used_by));
     used.try_for_each(|it| check_release(documents, it.first_release, it.name))?;
 
+    // An older node would give the agents of a tie to one of the two families.
+    let stored = documents
+        .families
+        .values()
+        .map(|it| (&it.value.name, it.value.precedence));
+    let all = stored.chain(objects::families(manifests).map(|it| (&it.name, it.precedence)));
+    let all = Vec::from_iter(all);
+    let is_shared = |it: &FamilySpec| {
+        (all.iter()).any(|(name, precedence)| **name != it.name && *precedence == it.precedence)
+    };
+    if documents.node_before("0.7.0").is_some() && objects::families(manifests).any(is_shared) {
+        check_release(documents, "0.7.0", "families that share a precedence")?;
+    }
+
     let has_interval = |it: &Manifest| matches!(it, Manifest::Overlay { spec, .. } if spec.interval_ms().is_some());
     if manifests.iter().any(has_interval) {
         check_release(documents, "0.6.0", "an overlay's `sensitive.interval`")?;

@@ -4,7 +4,7 @@
 use fleet::governance::supersede::{self, SupersedeMode};
 use fleet::governance::urgent::{self, Allowed};
 use fleet::membership::check_reach;
-use fleet::reasons::Cause;
+use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{PlanSpec, State};
 use partition::control::{Doc, Documents, plan_to_store, rollout_state};
 use partition::ledger::{entry, now_ms, once, table};
@@ -19,7 +19,7 @@ use super::preview::{
     previous_owners, reach, resolve_rollback, save,
 };
 use super::transaction::Transaction;
-use super::{Caller, overlays, regions, validation};
+use super::{Caller, overlays, regions, tokens, validation};
 use crate::context::Context;
 use crate::controller::prepare::supersede_with;
 use crate::documents::lookup;
@@ -27,6 +27,7 @@ use crate::documents::refusals::{Conflict, Denied, Invalid, Refused, RevisionNam
 use crate::preview::approvals::demanded;
 use crate::preview::{self, Preview, Purpose, plan_of, short_id};
 use crate::revisions::approvals::check_approvals;
+use crate::revisions::authority::{self, Change};
 use crate::rollout::failures::{check_empty_roles, check_retestable};
 
 /// A request that has passed the checks against its preview.
@@ -52,6 +53,9 @@ pub async fn start(
         return started_with(&cx.control.read(), &request.family, &key);
     }
     Invalid::check_length("reason", &request.break_glass)?;
+    if lookup::is_overlay(&request.family) && !request.accept_tokens.is_empty() {
+        return Err(Invalid::TokensOfOverlay.into());
+    }
     let supersede = parse_supersede(&request.supersede)?;
     let (wanted, plan) = resolve(&cx.control.read(), &request)?;
     caller.check_start(&cx.control.read(), &wanted.family, wanted.revision)?;
@@ -195,7 +199,14 @@ fn bind(documents: &Documents, request: &StartRolloutRequest, current: Preview) 
     }
     let changes = preview::differences(&seen, &current.kept);
     if changes.is_empty() {
+        // The start accepts only the tokens that the operator saw.
+        let saved = api::PreviewResponse::decode(seen.shown.as_slice());
+        let shown = api::PreviewResponse {
+            new_tokens: saved.unwrap_or_default().new_tokens,
+            ..current.shown
+        };
         return Ok(Preview {
+            shown,
             kept: seen,
             ..current
         });
@@ -361,6 +372,10 @@ impl Start<'_> {
             ..family.clone()
         });
         tx.save(&rollout, "rollout.start", self.audit_detail(&rollout));
+        if self.preview.overlay.is_none() {
+            let (previewed, named) = (&self.preview.shown.new_tokens, &self.request.accept_tokens);
+            tokens::stage_start(&mut tx, family, previewed, named)?;
+        }
         regions::audit(&mut tx, &rollout.id, &rollout.skipped_regions);
         let mut entry = entry(tx.writes, tx.events);
         entry.idempotency_key = key;
@@ -426,14 +441,8 @@ impl Start<'_> {
     ) -> Result<(), Refused> {
         validation::check_usable(revision)?;
         validation::check_not_rejected(documents.original(revision))?;
-        // A rollback needs no free precedence: the family keeps its current one. See `Documents::precedence`.
         if self.request.back {
             return check_rollback_has_effect(documents, &self.preview);
-        }
-        let taken = documents.has_precedence(&revision.family, revision.precedence);
-        if let Some(other) = taken.filter(|_| revision.overlay.is_none()) {
-            let (precedence, other) = (revision.precedence, other.to_owned());
-            return Err(Refused::PrecedenceTaken(revision.into(), precedence, other));
         }
         check_forward(documents, revision)
     }
@@ -487,6 +496,7 @@ impl Start<'_> {
             plan,
             break_glass: Some(self.request.break_glass.as_str()).filter(|it| !it.is_empty()),
             approved: check_approvals(documents, revision, plan, at_least, back),
+            freeze: self.freeze(documents, rollout),
         };
         let allowed = urgent::check(start).map_err(|refusal| match refusal {
             urgent::Refused::Actor(refusal) => Error::from(Denied::Role(refusal)),
@@ -512,6 +522,31 @@ impl Start<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The name of a freeze that only break-glass would let the rollout pass. `None` if the request has no break-glass.
+    fn freeze(&self, documents: &Documents, rollout: &store::Rollout) -> Option<String> {
+        if self.request.break_glass.is_empty() {
+            return None;
+        }
+        let of_overlay = self
+            .preview
+            .shown
+            .overlay
+            .iter()
+            .flat_map(|it| &it.families);
+        let mut families = of_overlay.map(|it| &it.family).chain([&rollout.family]);
+        families.find_map(|family| {
+            let mut change = Change::by(documents, rollout, family);
+            change.takes_from = &rollout.takes_from;
+            change.exempt.returns = rollout.back;
+
+            let mut missing = authority::missing(documents, &change).into_iter();
+            missing.find_map(|it| match it {
+                Waiting::Freeze { name, .. } => Some(name),
+                _ => None,
+            })
+        })
     }
 
     /// An open rollout that has not begun is aborted now. One that has begun continues until the controller opens the new
@@ -570,7 +605,7 @@ impl Start<'_> {
             missing, reason, ..
         }) = &rollout.debt
         {
-            detail += &format!("; without approvals ({missing}): {reason}; review pending");
+            detail += &format!("; break-glass ({missing}): {reason}; review pending");
         }
         detail
     }

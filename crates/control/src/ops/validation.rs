@@ -23,7 +23,7 @@ use crate::context::Context;
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, Refused};
 use crate::external_checks;
-use crate::revisions::checks::{self, Precedences};
+use crate::revisions::checks;
 use crate::revisions::compose::{self, compose_spec, revision_of};
 use crate::revisions::{leak_tests, packages};
 
@@ -179,14 +179,10 @@ pub(super) async fn against_fleet<F: Future<Output = Findings>>(
 }
 
 /// The checks that need no agents, of a manifest with the overlays of its family.
-pub(super) fn by_itself(
-    documents: &Documents,
-    precedences: &Precedences,
-    family: &FamilySpec,
-) -> Vec<Finding> {
+pub(super) fn by_itself(documents: &Documents, family: &FamilySpec) -> Vec<Finding> {
     let error = match compose_spec(documents, family) {
         Ok((composed, _)) => {
-            let mut findings = checks::by_itself(precedences, &composed);
+            let mut findings = manifest::checks::by_itself(&composed);
             if is_needed(documents, family) {
                 findings.extend(compose::escape(documents, &family.name, &composed.roles));
             }
@@ -194,7 +190,7 @@ pub(super) fn by_itself(
         }
         Err(error) => error,
     };
-    let mut findings = checks::by_itself(precedences, family);
+    let mut findings = manifest::checks::by_itself(family);
     // A config that is not valid cannot be composed either. An unchanged manifest is refused only when it is started.
     if !findings.iter().any(checks::is_error) && is_needed(documents, family) {
         findings.push(checks::error(FindingKind::Overlay, "", error.to_string()));
@@ -269,9 +265,7 @@ pub async fn revalidate<F: Future<Output = Findings>>(
         if !is_draft(&draft) {
             return Ok(draft);
         }
-        let manifests = [Manifest::Family(Box::new(spec.clone()))];
-        let precedences = Precedences::new(tx.documents, &manifests, &[]);
-        let mut findings = by_itself(tx.documents, &precedences, &spec);
+        let mut findings = by_itself(tx.documents, &spec);
         findings.extend(slow.values().flatten().cloned());
         take_not_checked(&mut findings);
         Ok(store_findings(tx, &draft, &findings))

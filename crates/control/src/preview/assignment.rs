@@ -412,6 +412,7 @@ mod tests {
             installed_version: None,
             first_seen_ms: 0,
             lost_after_ms: None,
+            new_token: None,
         }
     }
 

@@ -69,7 +69,7 @@ pub(crate) fn compute(
         findings.extend(family.check_policies(cx, documents, request.back));
     }
 
-    check_plan(cx, documents, &plan, request.back, &mut families);
+    check_plan(cx, &plan, request.back, &mut families);
     let first = Vec::from_iter(families.iter().flat_map(PreviewedFamily::before_canary));
     sort_into_stages(&mut families, plan.urgent);
     let duration = |it: &PreviewedFamily| it.duration(documents, &reach, &plan, request);
@@ -172,13 +172,7 @@ fn candidates(
 }
 
 /// Blocks the families whose agents cannot fill the plan's waves.
-fn check_plan(
-    cx: &Context,
-    documents: &Documents,
-    plan: &PlanSpec,
-    back: bool,
-    families: &mut [PreviewedFamily],
-) {
+fn check_plan(cx: &Context, plan: &PlanSpec, back: bool, families: &mut [PreviewedFamily]) {
     const FAMILIES_PER_ROUND_TRIP: usize = 64;
     for families in families.chunks_mut(FAMILIES_PER_ROUND_TRIP) {
         let batch = Batch::default();
@@ -186,7 +180,6 @@ fn check_plan(
             fit::candidates(
                 cx,
                 &batch,
-                documents,
                 it.revision.as_ref().filter(|_| it.will_run() && !back)?,
                 plan,
             )

@@ -31,6 +31,7 @@ impl Inputs<'_> {
         shown.expected_duration_ms =
             expected_duration_ms(&assignment.rollout, metrics_interval_ms(&self.revision));
         shown.left_out = self.left_out();
+        shown.new_tokens = self.new_tokens();
         let conflict = |c: &Candidate| {
             let roles = c.conflict.as_ref()?.join(" and ");
             Some(format!("{} matches {roles}", c.uid))
@@ -72,6 +73,25 @@ impl Inputs<'_> {
             why: self.explain_match(index).unwrap_or_default(),
             waves,
         }
+    }
+
+    /// The tokens that a start accepts: those of the members, and of the family's own absent agents.
+    fn new_tokens(&self) -> Vec<api::RoleToken> {
+        let mut counts: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+        for candidate in self.all_candidates() {
+            let index = (candidate.role).or(candidate.absent_from.filter(|_| candidate.owned));
+            let role = index.and_then(|it| self.roles.get(it as usize));
+            if let Some((role, token)) = role.zip(candidate.new_token.as_deref()) {
+                *counts.entry((&role.name, token)).or_default() += 1;
+            }
+        }
+
+        let view = |((role, token), agents): ((&str, &str), u64)| api::RoleToken {
+            role: role.to_owned(),
+            token: token.to_owned(),
+            agents,
+        };
+        counts.into_iter().map(view).collect()
     }
 
     /// Shows why the role's selector matches one of its members.

@@ -118,7 +118,7 @@ impl<'a> Change<'a> {
             approvals: approvals_of_rollout(documents, rollout),
             exempt: Exempt {
                 returns: false,
-                freezes: rollout.plan.as_ref().is_some_and(|plan| plan.urgent),
+                freezes: rollout.debt.is_some() || is_urgent_masking(documents, rollout),
                 approvals: rollout.debt.is_some(),
                 // Only an overlay's rollout changes a family's overlays.
                 overlays: rollout.overlay.is_some(),
@@ -145,6 +145,13 @@ impl<'a> Change<'a> {
             ..Change::default()
         }
     }
+}
+
+/// A leak must not last until a freeze ends. Any other change needs break-glass to pass one.
+fn is_urgent_masking(documents: &Documents, rollout: &store::Rollout) -> bool {
+    let overlay = || documents.overlay(&rollout.family, rollout.to);
+    rollout.plan.as_ref().is_some_and(|plan| plan.urgent)
+        && overlay().is_some_and(|it| it.masking().is_some())
 }
 
 /// Approvals are bound to the revision and the plan.

@@ -4,12 +4,9 @@
 //! Validation runs before the revision is proposed. An apply overtaken by another is refused, so nothing is stored
 //! unchecked.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use fleet::source::{Kind, Object};
 use otelconfig::census::Census;
 use otelconfig::durability;
-use otelconfig::family::{Role, check_precedence};
+use otelconfig::family::Role;
 use otelconfig::validate::Policy;
 use otelconfig::variables::Variables;
 use primitives::memo::Memo;
@@ -19,7 +16,7 @@ use state::control::config_map;
 use state::partition::merged_config;
 
 use crate::context::Context;
-use manifest::{FamilySpec, Manifest};
+use manifest::FamilySpec;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::{Documents, files, is_draft};
@@ -152,20 +149,6 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
     }
 }
 
-/// The findings that need no agents: precedence, configs, and rules that apply to every role.
-pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = precedences
-        .conflict(family)
-        .map(|message| Finding {
-            path: "spec.precedence".to_owned(),
-            ..error(FindingKind::Manifest, "", message)
-        })
-        .into_iter()
-        .collect();
-    findings.extend(manifest::checks::by_itself(family));
-    findings
-}
-
 /// What the composed roles violate. It scans the agents only if a role breaks a rule that has a condition.
 pub fn fleet_policies(
     cx: &Context,
@@ -194,51 +177,6 @@ pub fn weakened(number: u64, before: &FamilySpec, after: &FamilySpec) -> Vec<Fin
             )
         })
         .collect()
-}
-
-/// The families that use each precedence once an apply is stored. Drafts use none.
-pub struct Precedences(BTreeMap<i64, Vec<String>>);
-
-impl Precedences {
-    /// `all` are the manifests of the apply, and `gone` is what it prunes.
-    pub fn new(documents: &Documents, all: &[Manifest], gone: &[&Object]) -> Self {
-        let sent = all.iter().filter_map(|manifest| match manifest {
-            Manifest::Family(other) => Some((other.name.as_str(), other.precedence)),
-            _ => None,
-        });
-        let pruned = gone
-            .iter()
-            .filter(|object| object.kind == Kind::Family)
-            .map(|object| object.name.as_str());
-        let replaced: BTreeSet<&str> = sent.clone().map(|(name, _)| name).chain(pruned).collect();
-        let stored = documents.families.values().flat_map(|found| {
-            let name = found.value.name.as_str();
-            let latest = documents
-                .revisions
-                .summaries(name)
-                .rfind(|it| it.has_passed());
-            // Without any that has passed, what is in force is a draft's, too.
-            let both = latest.map(|latest| [found.value.precedence, latest.precedence]);
-            both.into_iter().flatten().map(move |number| (name, number))
-        });
-
-        let stored = stored.filter(|(name, _)| !replaced.contains(name));
-        let mut users: BTreeMap<i64, Vec<String>> = BTreeMap::new();
-        for (name, precedence) in stored.chain(sent) {
-            users.entry(precedence).or_default().push(name.to_owned());
-        }
-        Precedences(users)
-    }
-
-    fn conflict(&self, family: &FamilySpec) -> Option<String> {
-        let others = self
-            .0
-            .get(&family.precedence)?
-            .iter()
-            .map(|name| (name.as_str(), family.precedence));
-        let checked = check_precedence(&family.name, family.precedence, others);
-        checked.err().map(|error| error.to_string())
-    }
 }
 
 /// Agents that match two roles of the family.

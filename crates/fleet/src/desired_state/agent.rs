@@ -17,6 +17,8 @@ pub struct Subject<'a, F> {
     pub uid: [u8; 16],
     /// Its labels and attributes, which selectors match.
     pub facts: &'a F,
+    /// See [`super::token_name`]. Empty if it registered without a token.
+    pub token: &'a str,
     pub owner: Option<Owner<'a>>,
     pub delivery: Option<Digest>,
     /// `None` if it was offered a baseline, or nothing yet.
@@ -91,7 +93,14 @@ impl<'a, F: Facts> Subject<'a, F> {
         if is_unfinished && !is_overridden && self.previous_owner != PreviousOwner::Unknown {
             return self.previous_owner;
         }
-        let claimed = || snapshot.claims(self.facts).first()?.only();
+        let claimed = || {
+            let claims = snapshot.claims(self.facts);
+            let claim = claims
+                .first()
+                .filter(|_| snapshot.tied(&claims).is_empty())?;
+            let is_served = !self.awaits_acceptance(snapshot.family(claim.family)?);
+            claim.only().filter(|_| is_served)
+        };
         let owner = self.granted.or(self.owner).or_else(claimed);
         owner.map_or(PreviousOwner::None, PreviousOwner::Some)
     }

@@ -79,6 +79,14 @@ pub enum Condition {
         role: String,
         addons: Vec<String>,
     },
+    /// The role that would configure it has not accepted its token.
+    TokenNotAccepted {
+        family: String,
+        role: String,
+        token: String,
+    },
+    /// These families claim it with the same precedence.
+    Tied { families: Vec<String> },
 }
 
 impl Desired<&str> {
@@ -108,7 +116,7 @@ impl Desired<&str> {
 
 impl Condition {
     /// Every value of [`Condition::name`]. Filters and JSON output use them, so they must not change.
-    pub const NAMES: [&'static str; 8] = [
+    pub const NAMES: [&'static str; 10] = [
         "shadowed",
         "owner changing",
         "ambiguous role",
@@ -117,7 +125,11 @@ impl Condition {
         "left behind",
         "lacks components",
         "config withheld",
+        Self::TOKEN_NOT_ACCEPTED,
+        Self::TIED,
     ];
+    pub const TOKEN_NOT_ACCEPTED: &'static str = "token not accepted";
+    pub const TIED: &'static str = "tied";
 
     pub fn name(&self) -> &'static str {
         let index = match self {
@@ -131,6 +143,8 @@ impl Condition {
             Condition::LeftBehind { .. } => 5,
             Condition::LacksComponents { .. } => 6,
             Condition::NoRow { .. } => 7,
+            Condition::TokenNotAccepted { .. } => 8,
+            Condition::Tied { .. } => 9,
         };
         Self::NAMES[index]
     }
@@ -143,6 +157,12 @@ impl Condition {
                 | Condition::NoRow { .. }
                 | Condition::AddonsChanged { .. }
         )
+    }
+
+    pub(super) fn tied(families: &[&str]) -> Option<Self> {
+        let mut families = Vec::from_iter(families.iter().map(|it| (*it).to_owned()));
+        families.sort_unstable();
+        (!families.is_empty()).then_some(Condition::Tied { families })
     }
 
     pub(super) fn ambiguous_role(family: &str, roles: &[&str]) -> Self {

@@ -47,6 +47,8 @@
 //! 3. `passed_target`: An agent gets a rollout's target once the last wave of its role has passed.
 //! 4. `masked_target`: An agent that joins while masking rolls out gets the masked revision at once.
 //! 5. `stable`: Any other agent gets the stable revision, or its replacement after `muster rollout back`.
+//!
+//! Whichever rule decides, `tokens.rs` withholds the config from an agent whose token the role does not serve.
 
 use super::rules::{Case, Claims, Member, Outcome, first_match};
 use super::{Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotRole, Subject, matching};
@@ -80,7 +82,7 @@ pub fn desired_for_member<'a, F: Facts>(
 ) -> Desired<&'a str> {
     let case = Case { agent, snapshot };
     let as_member = || member_rules(&Member::of(&case, assigned?)?, &fit);
-    first_match![
+    let decision = first_match![
         // An agent that an operator has stopped gets the empty config.
         case.stopped(),
         // A pinned agent stays at the pin's revision.
@@ -93,7 +95,9 @@ pub fn desired_for_member<'a, F: Facts>(
         case.missed_rollback(None),
     ]
     // Any other agent follows the ownership rules below.
-    .unwrap_or_else(|| ownership_rules(&Claims::of(&case)))
+    .unwrap_or_else(|| ownership_rules(&Claims::of(&case)));
+
+    agent.check_token(decision, snapshot)
 }
 
 /// `None` if the rollout no longer decides for the member.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    Approvals, Combination, Combinations, Condition, Deliveries, Epoch, Owner, RevisionNumber,
-    Rows, SnapshotRollout,
+    AcceptedTokens, Approvals, Combination, Combinations, Condition, Deliveries, Epoch, Owner,
+    RevisionNumber, Rows, SnapshotRollout,
 };
 use otelconfig::addon::{Addon, Set};
 use otelconfig::collector::{Collector, Installed, Need};
@@ -16,10 +16,11 @@ use primitives::selector::{Facts, Selector};
 #[derive(Clone, Debug, PartialEq)]
 pub struct SnapshotFamily {
     pub name: String,
-    /// Unique. If several families match an agent, the highest wins.
+    /// If several families match an agent, the highest wins.
     pub precedence: i64,
     /// Can outweigh precedence for new agents.
     pub approvals: Approvals,
+    pub tokens: AcceptedTokens,
     /// The target of the last completed rollout.
     pub stable: Option<RevisionNumber>,
     /// Only the revisions that an agent can be sent or compared with: the stable one, its predecessor, and those that a

@@ -22,6 +22,8 @@ pub mod overrides;
 mod returns;
 mod rollout;
 mod snapshot;
+mod ties;
+mod tokens;
 
 pub use agent::{Ownership, PreviousOwner, Subject};
 pub use approvals::Approvals;
@@ -39,6 +41,7 @@ pub use old_facts::{Earlier, OldFact};
 pub use rollout::{Assignment, ResolvedAssignment, Rollback, Scope, SnapshotRollout};
 pub use rules::other_claims;
 pub use snapshot::{Epoch, ExpiredPin, PinTarget, RevisionNumber, Snapshot, SnapshotPin};
+pub use tokens::{AcceptedTokens, REGION_LABEL, token_name};
 
 /// A family's name and the name of one of its roles.
 type Owner<'a> = (&'a str, &'a str);

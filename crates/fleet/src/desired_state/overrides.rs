@@ -62,6 +62,10 @@ pub enum OverrideError {
         "its labels now choose other add-ons, and it keeps the earlier ones until that is accepted: restore them, or pin the agent"
     )]
     AddonsChanged,
+    #[error(
+        "families {0} select the agent with the same precedence: give one a higher `precedence`, or pass --keep to keep the current owner"
+    )]
+    Tied(String),
     /// The override would have no effect. `why` gives the cause and the fix.
     #[error("agent cannot move to {to}: {why}")]
     Blocked { to: String, why: String },
@@ -78,9 +82,16 @@ pub fn decide<'a>(
 ) -> Result<Override<'a>, OverrideError> {
     let owner = ownership.owner.ok_or(OverrideError::Unowned)?;
     let pending = PendingMove::of(owner, assignments, snapshot);
+
+    let mut claims = claims.to_vec();
+    let has_winner = snapshot.break_tie(&mut claims, ownership);
+    let winner = claims.first().filter(|_| has_winner);
     match keep {
-        true => keep_owner(owner, ownership.granted, claims.first(), pending),
-        false => release(owner, ownership.granted, claims.first(), pending),
+        true => keep_owner(owner, ownership.granted, winner, pending),
+        false if !has_winner && ownership.granted != Some(owner) => {
+            Err(OverrideError::Tied(snapshot.tied(&claims).join(" and ")))
+        }
+        false => release(owner, ownership.granted, winner, pending),
     }
 }
 

@@ -14,6 +14,7 @@ use primitives::selector::Selector;
 mod moves;
 mod overrides;
 mod returns;
+mod tokens;
 mod variables;
 
 type Labels = BTreeMap<String, String>;
@@ -51,6 +52,7 @@ fn family(name: &str, precedence: i64, selector: &str) -> SnapshotFamily {
         owner_change: OwnerChange::Ask,
         rollout: None,
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     }
@@ -98,6 +100,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
     Subject {
         uid: [1; 16],
         facts,
+        token: "",
         owner: owner.map(|family| (family, "agent")),
         delivery: owner.map(|family| hash(&format!("{family} 1"))),
         revision: owner.map(|_| RevisionNumber(1)),
@@ -152,6 +155,30 @@ fn the_higher_precedence_wins_and_the_other_is_shadowed() {
     assert_eq!(joins.owner, Some(("web".into(), "agent".into())));
     let family = "all".to_owned();
     assert_eq!(joins.conditions, [Condition::Shadowed { family }]);
+}
+
+#[test]
+fn on_a_tie_an_agent_keeps_its_owner_or_stays_unassigned() {
+    let mut snapshot = snapshot(vec![family("all", 0, "app"), family("web", 0, "app = web")]);
+    let web = labels("app=web");
+    let families = vec!["all".to_owned(), "web".to_owned()];
+    let tied = [Condition::Tied { families }];
+
+    for owner in [None, Some("all"), Some("web")] {
+        let decided = desired(&subject(&web, owner), &snapshot);
+        assert_eq!(decided.delivery, owner.map(|it| hash(&format!("{it} 1"))));
+        assert_eq!(decided.conditions, tied);
+    }
+
+    // A family without approvals cannot keep new agents from one that requires them.
+    for guarded in [0, 1] {
+        for (at, family) in snapshot.families.iter_mut().enumerate() {
+            let count = u32::from(at == guarded);
+            (family.approvals.required, family.approvals.given) = (count, count);
+        }
+        let (owner, _) = desired(&subject(&web, None), &snapshot).owner.unwrap();
+        assert_eq!(owner, snapshot.families[guarded].name);
+    }
 }
 
 #[test]

@@ -116,7 +116,7 @@ impl Act {
             Act::StopCollectors => "stop collectors",
             Act::Pin => "pin agents",
             Act::Freeze => "set a freeze",
-            Act::BreakGlass => "start a rollout without its approvals",
+            Act::BreakGlass => "skip a rollout's approvals or freezes",
             Act::ManageTokens => "manage tokens",
             Act::ManageCluster => "change the cluster",
         }

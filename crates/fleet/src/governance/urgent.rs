@@ -1,4 +1,4 @@
-//! Urgent changes: quick, in a freeze, and without approvals for who may break the glass. Gates stay.
+//! Break-glass: an admin starts an urgent rollout without its approvals or during a freeze. Gates stay.
 
 use super::actor::{self, Act, Role};
 use super::approval;
@@ -14,10 +14,12 @@ pub struct Start<'a> {
     pub role: Role,
     /// With which plan.
     pub plan: &'a PlanSpec,
-    /// Skip approvals, for this reason.
+    /// Skip approvals and freezes, for this reason.
     pub break_glass: Option<&'a str>,
     /// Do the approvals suffice?
     pub approved: Result<(), approval::Refused>,
+    /// The name of a freeze that it would wait for.
+    pub freeze: Option<String>,
 }
 
 /// What a start is, once it is allowed.
@@ -49,11 +51,11 @@ pub enum Refused {
     #[error(transparent)]
     Actor(#[from] actor::Refused),
     /// Breaking the glass is for urgent plans.
-    #[error("only an urgent plan can skip approvals: use plan `urgent`, or get the approvals")]
+    #[error("only an urgent plan can skip approvals or pass a freeze: use plan `urgent`")]
     NotUrgent,
     /// Nobody will know why.
     #[error(
-        "starting without approvals needs a reason: pass --break-glass REASON; another operator reviews it afterwards"
+        "break-glass needs a reason: pass --break-glass REASON; another operator reviews it afterwards"
     )]
     NoReason,
 }
@@ -61,12 +63,15 @@ pub enum Refused {
 /// May this rollout start, and as what?
 pub fn check(start: Start<'_>) -> Result<Allowed, Refused> {
     actor::check(start.actor, start.role, Act::MoveRollout)?;
-    let Err(missing) = start.approved else {
-        return Ok(Allowed::Approved);
+    let approvals = start.approved.as_ref().err().map(ToString::to_string);
+    let freeze = start.freeze.map(|name| format!("during freeze {name}"));
+    let missing = Vec::from_iter(approvals.into_iter().chain(freeze));
+    let Some(reason) = start.break_glass.filter(|_| !missing.is_empty()) else {
+        return Ok(start
+            .approved
+            .map_or_else(Allowed::Awaiting, |()| Allowed::Approved));
     };
-    let Some(reason) = start.break_glass else {
-        return Ok(Allowed::Awaiting(missing));
-    };
+
     actor::check(start.actor, start.role, Act::BreakGlass)?;
     if !start.plan.urgent {
         return Err(Refused::NotUrgent);
@@ -77,7 +82,7 @@ pub fn check(start: Start<'_>) -> Result<Allowed, Refused> {
     Ok(Allowed::GlassBroken(Debt {
         actor: start.actor.to_owned(),
         reason: reason.to_owned(),
-        missing: missing.to_string(),
+        missing: missing.join("; "),
     }))
 }
 
@@ -115,6 +120,7 @@ mod tests {
             plan,
             break_glass: Some("leaking card numbers"),
             approved: Err(missing()),
+            freeze: None,
         }
     }
 
@@ -143,7 +149,7 @@ mod tests {
         let said = |start| check(start).unwrap_err().to_string();
         assert_eq!(
             said(start(&careful)),
-            "only an urgent plan can skip approvals: use plan `urgent`, or get the approvals"
+            "only an urgent plan can skip approvals or pass a freeze: use plan `urgent`"
         );
         let editor = Start {
             role: Role::Editor,
@@ -151,7 +157,7 @@ mod tests {
         };
         assert_eq!(
             said(editor),
-            "anna has the editor role and may not start a rollout without its approvals: ask an admin"
+            "anna has the editor role and may not skip a rollout's approvals or freezes: ask an admin"
         );
         let mute = Start {
             break_glass: Some(""),
@@ -159,8 +165,27 @@ mod tests {
         };
         assert_eq!(
             said(mute),
-            "starting without approvals needs a reason: pass --break-glass REASON; another operator reviews it afterwards"
+            "break-glass needs a reason: pass --break-glass REASON; another operator reviews it afterwards"
         );
+    }
+
+    #[test]
+    fn passing_a_freeze_needs_an_admin_and_a_review() {
+        let plan = urgent_plan();
+        let frozen = |role| Start {
+            role,
+            approved: Ok(()),
+            freeze: Some("sale".into()),
+            ..start(&plan)
+        };
+        assert!(matches!(
+            check(frozen(Role::Editor)),
+            Err(Refused::Actor(_))
+        ));
+        let Ok(Allowed::GlassBroken(debt)) = check(frozen(Role::Admin)) else {
+            panic!("an admin may");
+        };
+        assert_eq!(debt.missing, "during freeze sale");
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub struct Applicant<'a> {
     pub accepts: bool,
     /// An operator has stopped its collector.
     pub stopped: bool,
+    /// Its token, if the family already claims it and has not accepted that.
+    pub waiting_token: Option<&'a str>,
 }
 
 /// An entry of the member list.
@@ -46,6 +48,10 @@ pub enum LeftOut {
     Stopped,
     /// A family of higher precedence claims it.
     Shadowed(String),
+    /// A family of the same precedence claims it.
+    Tied(String),
+    /// It waits for an operator to accept this token. A rollout never does that as a side effect.
+    TokenNotAccepted(String),
     /// It has no owner yet, and a family that requires more approvals claims it.
     Reserved(String),
     /// A family of higher precedence owns it.
@@ -82,6 +88,10 @@ pub fn enlist<'a>(
         .or_else(|| case.shadowed(role))
         // So is a new agent that a family with more approvals claims.
         .or_else(|| case.reserved())
+        // So is one that a family of the same precedence claims.
+        .or_else(|| case.tied())
+        // So is one that waits for its token to be accepted.
+        .or_else(|| Some(LeftOut::TokenNotAccepted(agent.waiting_token?.to_owned())))
         // A takeover needs a previous owner that has a lower precedence and a revision to return to.
         .or_else(|| case.refused_takeover(taken_from?.0));
     left_out.map_or(Ok(Listed { role, taken_from }), Err)
@@ -126,6 +136,25 @@ impl Case<'_> {
             agent.owner == Some((family, role)) && agent.granted.is_none_or(|to| to.0 == family);
         let claim = agent.claims.iter().find(|it| self.is_higher(it.family))?;
         (!stays).then(|| LeftOut::Shadowed(claim.family.to_owned()))
+    }
+
+    /// On a tie the agent keeps its owner. An unowned one goes to a family that requires approvals which the other lacks.
+    fn tied(&self) -> Option<LeftOut> {
+        let (agent, required) = (self.agent, self.snapshot.approvals(self.family).required);
+        let mut owners = agent.owner.into_iter().chain(agent.granted);
+        if owners.any(|(family, _)| family == self.family) {
+            return None;
+        }
+
+        let is_equal = |other: &&SnapshotFamily| {
+            other.precedence == self.precedence
+                && (agent.owner.is_some() || other.approvals.given >= required)
+        };
+        let claiming = agent.claims.iter().map(|claim| claim.family);
+        let other = claiming
+            .filter_map(|it| self.other_family(it))
+            .find(is_equal)?;
+        Some(LeftOut::Tied(other.name.clone()))
     }
 
     /// Listing an unowned agent is no takeover, so the rollout would not need that family's approvals.
@@ -190,6 +219,14 @@ impl fmt::Display for LeftOut {
                 f,
                 "shadowed by family {family}, which has a higher precedence"
             ),
+            LeftOut::Tied(family) => write!(
+                f,
+                "family {family} selects it too, with the same precedence: set a higher `precedence` to take it"
+            ),
+            LeftOut::TokenNotAccepted(token) => write!(
+                f,
+                "its token {token} is not accepted: see `muster tokens accept`"
+            ),
             LeftOut::Reserved(family) => write!(
                 f,
                 "it is about to join family {family}, which requires more approvals"
@@ -223,6 +260,7 @@ mod tests {
             owner_change: OwnerChange::Ask,
             rollout: None,
             returns: Default::default(),
+            tokens: Default::default(),
             rolled_back: vec![],
             unfinished: vec![],
         };
@@ -273,6 +311,24 @@ mod tests {
             enlist("web", 5, &agent, &snapshot),
             Err(LeftOut::Reserved("low".into()))
         );
+    }
+
+    #[test]
+    fn a_tie_takes_no_agent_and_leaves_the_owner_its_own() {
+        let claimed = |owner| Applicant {
+            claims: vec![Claim {
+                family: "low",
+                roles: vec!["agent"],
+            }],
+            ..owned(owner)
+        };
+        let at_the_precedence_of_low = |owner| enlist("web", 1, &claimed(owner), &snapshot());
+
+        for owner in [None, Some(("low", "agent"))] {
+            let left_out = at_the_precedence_of_low(owner);
+            assert_eq!(left_out, Err(LeftOut::Tied("low".into())));
+        }
+        assert!(at_the_precedence_of_low(Some(("web", "agent"))).is_ok());
     }
 
     #[test]

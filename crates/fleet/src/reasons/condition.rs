@@ -68,6 +68,18 @@ pub enum AgentCondition {
         "no counts: its own metrics do not arrive, so nothing checks its records for overlay {name}"
     )]
     NoCounts { name: String },
+    #[error(
+        "token not accepted: it gets no config until role {detail} of family {family} accepts token {name}"
+    )]
+    TokenNotAccepted {
+        family: String,
+        name: String,
+        detail: String,
+    },
+    #[error(
+        "tied: families {name} select it with the same precedence; give one a higher `precedence`, or narrow a selector"
+    )]
+    Tied { name: String },
 }
 
 /// A filter of `ListAgents` that finds agents by their delivery status.
@@ -152,6 +164,18 @@ impl From<Condition> for AgentCondition {
                 let name = roles.join(" and ");
                 Self::AmbiguousRole { family, name }
             }
+            Condition::TokenNotAccepted {
+                family,
+                role,
+                token,
+            } => Self::TokenNotAccepted {
+                family,
+                name: token,
+                detail: role,
+            },
+            Condition::Tied { families } => Self::Tied {
+                name: families.join(" and "),
+            },
             Condition::Late { rollout } => Self::Late { name: rollout },
             Condition::Relabelled { rollout } => Self::Relabelled { name: rollout },
             Condition::LeftBehind { family, stable } => {

@@ -88,7 +88,7 @@ fn rendered(
 
 fn imported(file: &str, select: &str) -> Result<String, String> {
     let import = from_files(&[file.to_owned()], select, &[], 0)?;
-    let family = proto::yaml::parse(&manifest("a", 1, "*", &import, &[])).unwrap();
+    let family = proto::yaml::parse(&manifest("a", None, "*", &import, &[])).unwrap();
     let path = Path::of(["spec", "roles"]).index(0).key("config");
     let text = family.get(&path).unwrap().as_str().unwrap();
 

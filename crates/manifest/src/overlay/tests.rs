@@ -219,7 +219,7 @@ fn overlays_and_policies_are_exported_as_they_were_read() {
     let overlay = format!(
         "families: ['a-*'], exclude: [a-b], roles: [agent], approvals: 2, insert: [{{processor: redaction/mask, at: first}}], config: {MASK:?}"
     );
-    let policy = "mode: enforce, rules: [{require: {pipeline: logs, processor: redaction}}], destinations: ['*.example.com']";
+    let policy = "mode: enforce, rules: [{require: {pipeline: logs, processor: redaction}}], destinations: ['*.example.com'], unknownDestinations: warn";
     for (kind, spec) in [("Overlay", &*overlay), ("Policy", policy)] {
         let yaml = format!(
             "apiVersion: muster/v1\nkind: {kind}\nmetadata: {{name: a, owner: b}}\nspec: {{{spec}, {tests}}}"

@@ -167,6 +167,7 @@ fn validation_and_policies_see_each_row() {
         rules: vec![],
         destinations: vec!["*.example.com".into()],
         refuses_unknown: false,
+        omitted: Default::default(),
         tests: vec![],
     };
     let family = with_values(

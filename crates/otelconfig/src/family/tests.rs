@@ -106,16 +106,6 @@ fn every_refusal_of_a_family_names_the_object_and_the_way_out() {
 }
 
 #[test]
-fn a_precedence_that_is_taken_is_refused() {
-    let others = [("web", 1), ("db", 7)];
-    assert_eq!(check_precedence("web", 1, others), Ok(()));
-    assert_eq!(
-        check_precedence("web", 7, others).unwrap_err().to_string(),
-        "family `web` has precedence 7, which family `db` has already: choose another number"
-    );
-}
-
-#[test]
 fn a_role_without_a_baseline_has_the_default_one() {
     assert_eq!(role("a", &[]).baseline(), default_baseline());
     let own = Role {

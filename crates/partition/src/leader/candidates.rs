@@ -108,6 +108,9 @@ pub struct Candidate {
     /// `row` and `need` then describe that role.
     #[serde(default)]
     pub returns_to: Option<Box<(String, u64, u32)>>,
+    /// Its token, if its role in the revision has yet to accept that.
+    #[serde(default)]
+    pub new_token: Option<String>,
 }
 
 /// The rollout for which candidates are chosen.
@@ -177,7 +180,14 @@ impl Selection<'_> {
         }
         let only_role = self.roles.iter().find(|role| names == [role.name.as_str()]);
         let obstacle = only_role.and_then(|it| bridge::unfit(row, self.snapshot, self.family, it));
+        let (agent, family) = (subject_of(row, None), self.snapshot.family(self.family));
+        let needs_acceptance =
+            (family.zip(only_role)).is_some_and(|(it, role)| agent.needs_acceptance(it, role));
+        candidate.new_token = needs_acceptance.then(|| agent.token.to_owned());
+        let is_waiting = needs_acceptance && family.is_some_and(|it| agent.awaits_acceptance(it));
+
         let applicant = Applicant {
+            waiting_token: is_waiting.then_some(agent.token),
             owner: row.owner(),
             granted: row.ownership().granted,
             roles: names,
@@ -395,6 +405,7 @@ impl Candidate {
             pinned: false,
             taken_from: None,
             returns_to: None,
+            new_token: None,
             need: None,
             has_earlier_package: collector.is_some_and(|it| it.package_for(row).is_some()),
             installed_version: collector
@@ -449,6 +460,7 @@ mod tests {
             owner_change: OwnerChange::Ask,
             rollout: None,
             returns: Default::default(),
+            tokens: Default::default(),
             rolled_back: vec![],
             unfinished: vec![],
         }

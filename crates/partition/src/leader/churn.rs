@@ -143,13 +143,19 @@ impl Partition {
                     .lists_with_absent(&rollout.id)
                     .all(|list| list.get(&row.uid).is_none())
         };
+        let snapshot = self.snapshot();
+        let family = snapshot.family(&rollout.family);
+        let checks_tokens = family.is_some_and(|it| it.tokens.enforced);
         for new in self.candidates(
             &rollout.family,
             target.precedence,
             target.revision,
             is_newcomer,
         ) {
-            let Some(role) = new.role else { continue };
+            let is_served = !checks_tokens || new.new_token.is_none();
+            let Some(role) = new.role.filter(|_| is_served) else {
+                continue;
+            };
             let mut agent = target.agent(new.uid, self.index.read().rows.get(&new.uid), role);
             agent.eligible &= !new.pinned;
             let taken_from = new.taken_from.map(|from| owner(&from.0, &from.1));

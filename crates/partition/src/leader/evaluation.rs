@@ -252,7 +252,7 @@ impl Partition {
         report: &Report,
     ) -> Result<(BTreeMap<String, String>, Option<store::Agent>), Error> {
         // The agents that were registered without a token before the upgrade stay, whichever user runs them.
-        let is_exempt = |agent: &store::Agent| agent.token.is_empty();
+        let is_exempt = |agent: &store::Agent| agent.token.is_empty() && !agent.needs_trust;
         if report.token == proto::token::OTHER_USER && !record.is_some_and(is_exempt) {
             return Err(Error::OtherUser { uid });
         }

@@ -70,6 +70,7 @@ fn snapshot(selector: &str, delivery: &str) -> Arc<Snapshot> {
         owner_change: OwnerChange::Ask,
         rollout: None,
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     };

@@ -77,6 +77,8 @@ pub struct Documents {
     pub secrets: tokens::Index,
     /// By the name of their token.
     pub enrolments: BTreeMap<String, Doc<store::Enrolment>>,
+    /// By family, which need not exist yet.
+    pub accepted_tokens: BTreeMap<String, Doc<store::AcceptedTokens>>,
     /// By name.
     pub freezes: BTreeMap<String, Doc<store::Freeze>>,
     /// By name.
@@ -119,6 +121,7 @@ pub const TABLES: &[u8] = &[
     table::PREVIEW,
     table::TOKEN,
     table::ENROLMENT,
+    table::ACCEPTED_TOKENS,
     table::FREEZE,
     table::PIN,
     table::BUDGET,
@@ -177,7 +180,12 @@ impl Documents {
         if let Some((version, _)) = &document
             && matches!(
                 table,
-                table::FAMILY | table::ROLLOUT | table::PIN | table::SOURCE | table::GONE
+                table::FAMILY
+                    | table::ROLLOUT
+                    | table::PIN
+                    | table::SOURCE
+                    | table::GONE
+                    | table::ACCEPTED_TOKENS
             )
         {
             self.snapshot_version = self.snapshot_version.max(*version);
@@ -199,6 +207,7 @@ impl Documents {
                 self.secrets.replace(old.as_deref(), new);
             }
             table::ENROLMENT => set(&mut self.enrolments, name, document),
+            table::ACCEPTED_TOKENS => set(&mut self.accepted_tokens, name, document),
             table::FREEZE => set(&mut self.freezes, name, document),
             table::PIN => set(&mut self.pins, name, document),
             table::BUDGET => set(&mut self.budgets, name, document),
@@ -214,7 +223,7 @@ impl Documents {
     pub fn family_of<'d>(&'d self, table: u8, key: &'d [u8]) -> Option<&'d str> {
         let name = || std::str::from_utf8(key).ok();
         match table {
-            table::FAMILY | table::GONE => name(),
+            table::FAMILY | table::GONE | table::ACCEPTED_TOKENS => name(),
             table::REVISION => Some(revision_of_key(key)?.0),
             table::ROLLOUT => Some(&self.rollouts.summary(name()?)?.family),
             table::PIN => Some(&self.pins.get(name()?)?.value.family),
@@ -345,27 +354,6 @@ impl Documents {
             ran || revision.number == stable
         });
         ran.map(|revision| revision.approvals).max().unwrap_or(0)
-    }
-
-    /// Another family than this one that has this precedence; none: it is free. One of which nothing has passed its checks
-    /// and a person claims none.
-    pub fn has_precedence(&self, family: &str, precedence: i64) -> Option<&str> {
-        let has_passed = |name: &str| self.revisions.summaries(name).any(|it| it.has_passed());
-        let others = self.families.values().map(|f| &f.value);
-        let mut with_it = others.filter(|f| f.name != family && f.precedence == precedence);
-        let has = with_it.find(|f| has_passed(&f.name));
-        has.map(|family| family.name.as_str())
-    }
-
-    /// The precedence that a family has by this revision: the one that the revision carries, unless another family has got
-    /// that since. Then it keeps the one that it has.
-    pub fn precedence(&self, revision: &store::Revision) -> i64 {
-        let taken = self.has_precedence(&revision.family, revision.precedence);
-        let own = self.families.get(&revision.family);
-        match own.filter(|_| taken.is_some()) {
-            Some(family) => family.value.precedence,
-            None => revision.precedence,
-        }
     }
 
     /// The fleet's budget; none: nobody has set one.

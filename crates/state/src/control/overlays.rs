@@ -333,6 +333,7 @@ pub fn fleet_policy(stored: &store::FleetPolicy) -> FleetPolicy {
         rules: stored.rules.iter().filter_map(convert::policy).collect(),
         destinations: stored.destinations.clone(),
         refuses_unknown: stored.refuses_unknown,
+        omitted: Default::default(),
         tests: leak_tests(&stored.tests),
         exceptions: exceptions(&stored.exceptions),
     }

@@ -177,6 +177,7 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         name: stored.name.clone(),
         precedence: stored.precedence,
         approvals: approvals(documents, stored, rollout),
+        tokens: super::tokens::accepted(documents, &stored.name),
         stable: RevisionNumber::stored(stored.stable),
         returns: revisions.keys().filter_map(returns).collect(),
         revisions,

@@ -1,10 +1,11 @@
-//! The lifetime of token secrets: expiry, revocation and rotation.
+//! The lifetime of token secrets: expiry, revocation and rotation. Also which tokens a family accepts.
 
 use std::sync::Arc;
 
+use fleet::desired_state::AcceptedTokens;
 use foldhash::HashMap;
 use proto::credential::Credential;
-use proto::store::{Enrolment, RetiredSecret, Token};
+use proto::store::{self, Enrolment, RetiredSecret, Token};
 use proto::token::ENROLMENT;
 
 use super::{Doc, Documents};
@@ -79,6 +80,31 @@ pub fn credential<'s>(documents: &Documents, secret: &'s str) -> Option<Credenti
         let found = &enrolment(documents, token)?.value;
         Some((found.key.as_slice(), found.revoked.as_slice()))
     })
+}
+
+/// The tokens that a family's roles have accepted.
+pub fn accepted(documents: &Documents, family: &str) -> AcceptedTokens {
+    let mut accepted = AcceptedTokens::default();
+    if let Some(Doc { value: stored, .. }) = documents.accepted_tokens.get(family) {
+        accepted.enforced = stored.enforced;
+        for entry in &stored.entries {
+            accepted.insert(&entry.role, &entry.token);
+        }
+    }
+    accepted
+}
+
+pub fn accepted_to_store(accepted: &AcceptedTokens) -> store::AcceptedTokens {
+    let entries = accepted.by_role.iter().flat_map(|(role, tokens)| {
+        tokens.iter().map(|token| store::accepted_tokens::Entry {
+            role: role.clone(),
+            token: token.clone(),
+        })
+    });
+    store::AcceptedTokens {
+        enforced: accepted.enforced,
+        entries: entries.collect(),
+    }
 }
 
 /// The token with a new secret, by default of the same lifetime as the last. Earlier secrets end with the overlap at the

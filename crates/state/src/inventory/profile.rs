@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
+use fleet::desired_state::token_name;
 use fleet::offer::Reported;
 use otelconfig::collector::Installed;
 use primitives::digest::Digest;
@@ -27,6 +28,7 @@ pub(crate) struct Profile {
 #[derive(PartialEq, Eq, Hash)]
 struct SharedProfile {
     flags: [bool; 7],
+    token: Box<str>,
     capabilities: u64,
     health_status: Arc<str>,
     reported: Option<(Digest, Reported)>,
@@ -106,8 +108,8 @@ impl SharedProfile {
             websocket,
             build,
             installed,
+            token,
             shape: _,
-            token: _,
             inheritable: _,
             inherited: _,
             health_error: _,
@@ -126,6 +128,7 @@ impl SharedProfile {
                 *restart_pending,
                 *websocket,
             ],
+            token: token_name(token).into(),
             capabilities: *capabilities,
             health_status: health_status.clone(),
             reported: *reported,

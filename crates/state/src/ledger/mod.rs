@@ -104,6 +104,8 @@ pub mod table {
     pub const INCIDENT_EXPLANATION: u8 = 47;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
+    /// `store::AcceptedTokens` by the name of their family.
+    pub const ACCEPTED_TOKENS: u8 = 55;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the
     /// generation of body collection.
     pub const RETENTION: u8 = 60;

@@ -74,6 +74,7 @@ pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> SnapshotFa
         owner_change: draw.of(&[OwnerChange::Ask, OwnerChange::Auto]),
         rollout: None,
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     }

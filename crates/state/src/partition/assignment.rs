@@ -149,6 +149,7 @@ mod tests {
                 masks: false,
             }),
             returns: Default::default(),
+            tokens: Default::default(),
             rolled_back: vec![],
             unfinished: vec![],
         }

@@ -175,6 +175,7 @@ pub fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -> Subje
         accepts_packages: row.accepts_packages(),
         installed: row.installed,
         facts: row,
+        token: fleet::desired_state::token_name(&row.token),
         owner: ownership.owner,
         delivery: row.delivery.as_ref().map(|d| d.hash),
         revision: row

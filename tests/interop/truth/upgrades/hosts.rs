@@ -78,7 +78,7 @@ impl Hosts {
 
     /// Starts a host whose own collector is the older one.
     pub fn add(&mut self, name: &str, scheme: &str, variables: &[(&'static str, &str)]) {
-        let token = self.cli.ok(&["tokens", "create", name]);
+        let token = self.cli.ok(&["tokens", "create", name, "--accept", FAMILY]);
         let mut env = vec![
             (TRUST, format!("http://{}/trusted/", self.mirror.address)),
             ("METRICS_PORT", free_address().port().to_string()),

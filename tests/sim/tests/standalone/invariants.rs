@@ -393,7 +393,7 @@ impl Checker {
                 .values()
                 .any(|it| (it.value.from_ms..it.value.until_ms).contains(&event.at_ms));
             ensure!(
-                !is_frozen || domain.plan.urgent || rollout.back,
+                !is_frozen || domain.plan.urgent && !rollout.parent.is_empty() || rollout.back,
                 "a freeze is in force"
             );
             let number = event

@@ -315,6 +315,7 @@ impl Rules {
                 "authority: {family} requires {required} approvals, and it has {given}"
             );
             let passes = rollout.plan.as_ref().is_some_and(|it| it.urgent)
+                && !rollout.parent.is_empty()
                 || returns && is_frozen(documents, &rollout.family, at_ms);
             ensure!(
                 passes || !is_frozen(documents, family, at_ms),

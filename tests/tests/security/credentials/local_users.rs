@@ -84,14 +84,16 @@ fn another_user_needs_an_operator_token_and_has_only_its_role() {
     );
 }
 
-#[test]
-fn another_user_needs_an_agent_token() {
+#[tokio::test(flavor = "multi_thread")]
+async fn another_user_needs_an_agent_token_and_cannot_report_as_a_trusted_agent() {
     if !is_root() {
         return;
     }
     let server = Server::start(&[]);
     let secret = ok(&server.cli(), "tokens create hosts");
+    let mut trusted = enrol(&server, Script::new("trusted")).await;
 
+    assert!(!admits(&server, &mut trusted, None));
     assert!(!admits(&server, &mut Script::new("stranger"), None));
     assert!(admits(
         &server,

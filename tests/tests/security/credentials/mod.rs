@@ -5,6 +5,7 @@ mod idempotency;
 mod local_users;
 mod probes;
 mod records;
+mod roles;
 mod secrets;
 mod startup;
 mod tokens;

@@ -53,7 +53,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         "editor admin",
         Reach::Nothing,
         "DeletePlan DeleteBudget Adopt SetExpectation DeleteExpectation AddWebhook RemoveWebhook TestWebhook \
-         DeleteOverlay DeletePolicy",
+         DeleteOverlay DeletePolicy AcceptToken",
     ),
     (
         "editor approver admin",

@@ -1,8 +1,8 @@
 //! `muster families import`: a family manifest from config files or an agent. Changes nothing on the server.
 
 use formats::import::{
-    DEFAULT_NAME, Import, candidates, family_name, from_files, imported, manifest, next_precedence,
-    notes, others, own_selector,
+    DEFAULT_NAME, Import, candidates, family_name, from_files, imported, is_contested, manifest,
+    next_precedence, notes, others, own_selector,
 };
 use primitives::selector::Selector;
 use proto::api;
@@ -45,17 +45,17 @@ pub struct ImportArgs {
     /// Agents that the family selects [default: this agent's host]
     #[arg(long, short = 'l', value_parser = Selector::parse, required_unless_present = "agent")]
     selector: Option<Selector>,
-    /// Precedence of the family [default: 10 above the highest]
+    /// Precedence of the family [default: none, or 10 above the highest if another family selects its agents]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     precedence: Option<i64>,
 }
 
-/// The config, and the selector of the family.
+/// The config, the selector of the family, and whether another family claims its agents.
 async fn read(
     args: &ImportArgs,
     client: &Client,
     action: &str,
-) -> Result<(Import, String), Failure> {
+) -> Result<(Import, String, bool), Failure> {
     let failure = |code, why: &str| Failure::new(code, format!("cannot {action}: {}", clean(why)));
     let files: Vec<_> = args
         .from
@@ -99,7 +99,8 @@ async fn read(
             "the agent reports no host.name or service.instance.id; pass --selector",
         )
     };
-    Ok((import, selector.ok_or_else(unnamed)?))
+    let is_contested = is_contested(&args.name, &agents);
+    Ok((import, selector.ok_or_else(unnamed)?, is_contested))
 }
 
 pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), Failure> {
@@ -110,15 +111,15 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
             Vec::from_iter(files.iter().map(|it| it.display().to_string())).join(", ")
         ),
     };
-    let (import, selector) = read(&args, client, &action).await?;
+    let (import, selector, is_contested) = read(&args, client, &action).await?;
     let precedence = match args.precedence {
-        Some(precedence) => precedence,
-        None => {
+        None if is_contested => {
             let request = api::ListFamiliesRequest::default();
             let list = client.call(&action, Families::list_families, &request);
             let families = list.await?.families;
-            next_precedence(families.iter().map(|family| family.precedence))
+            Some(next_precedence(families.iter().map(|it| it.precedence)))
         }
+        given => given,
     };
     let notes = notes(&import, clean);
     let manifest = manifest(&args.name, precedence, &selector, &import, &notes);

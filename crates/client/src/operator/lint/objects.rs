@@ -3,7 +3,6 @@
 use manifest::locate::{Document, Place};
 use manifest::{FamilySpec, Manifest, checks};
 use otelconfig::census::Census;
-use otelconfig::family::check_precedence;
 use otelconfig::host::LocalConfig;
 use otelconfig::overlay::Overlay;
 use otelconfig::policy::FleetPolicy;
@@ -76,7 +75,7 @@ pub fn check(objects: &[Object<'_>], local_configs: bool) -> Vec<Problem> {
     problems
 }
 
-/// Names and precedences that are used twice. Each is reported on both sides, since either may be the new one.
+/// Names that are used twice. Each is reported on both sides, since either may be the new one.
 fn conflicts(objects: &[Object<'_>]) -> Vec<Problem> {
     let names: Vec<String> = objects.iter().map(Object::name).collect();
     let mut problems = Vec::new();
@@ -89,15 +88,6 @@ fn conflicts(objects: &[Object<'_>]) -> Vec<Problem> {
                 twin.path
             );
             problems.push(object.error(object.document.field("metadata.name"), message));
-        }
-        let Some(family) = object.family() else {
-            continue;
-        };
-        let others = objects.iter().filter_map(Object::family);
-        let others = others.map(|it| (it.name.as_str(), it.precedence));
-        if let Err(error) = check_precedence(&family.name, family.precedence, others) {
-            let place = object.document.field("spec.precedence");
-            problems.push(object.error(place, error.to_string()));
         }
     }
     problems

@@ -75,12 +75,12 @@ fn a_problem_of_a_baseline_is_in_the_baseline() {
 }
 
 #[test]
-fn names_and_precedences_are_unique_across_files() {
+fn names_are_unique_across_files() {
     let (a, b) = (family("a", ""), family("b", ""));
     let twice = lint(&[("a.yaml", &a), ("b.yaml", &a)], false);
     assert_eq!(twice, ["a.yaml:3 Error", "b.yaml:3 Error"]);
     let tied = lint(&[("a.yaml", &a), ("b.yaml", &b)], false);
-    assert_eq!(tied, ["a.yaml:5 Error", "b.yaml:5 Error"]);
+    assert!(tied.is_empty(), "{tied:?}");
 }
 
 #[test]

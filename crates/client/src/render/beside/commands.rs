@@ -173,6 +173,10 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
             Some(format!("muster rollout back {family} {revision}"))
         }
         Kind::OwnerChanging => Some(format!("muster agents owner {uid} --accept, or --keep")),
+        Kind::TokenNotAccepted => Some(format!(
+            "muster tokens accept {} {family}/{}",
+            condition.name, condition.detail
+        )),
         Kind::Conflict => Some(format!("muster agents retry {uid}")),
         Kind::NotUpgraded => Some(format!(
             "to offer a failed package again: muster agents retry {uid}"

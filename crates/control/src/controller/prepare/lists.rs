@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::desired_state::AcceptedTokens;
 use fleet::rollout::{Rollout, default_plan};
 use otelconfig::components;
 use partition::client::Query;
-use partition::control::{plan_spec, revision_settings};
+use partition::control::{plan_spec, revision_settings, tokens};
 use partition::ledger::Fatal;
 use partition::{Candidate, Partition, chain};
 use primitives::selector::Facts;
@@ -44,9 +45,12 @@ pub(super) fn build(
     family: &store::Family,
     revision: &store::Revision,
 ) -> Result<Lists, Error> {
-    let precedence = cx.control.read().precedence(revision);
-    let found = preview::candidates(cx, &stored.family, precedence, revision);
+    let found = preview::candidates(cx, &stored.family, revision.precedence, revision);
     let (mut candidates, _) = found.map_err(Error::Unreadable)?;
+    let accepted = tokens::accepted(&cx.control.read(), &stored.family);
+    for of_partition in &mut candidates {
+        of_partition.retain(|it| is_served(it, &accepted, revision));
+    }
     if !stored.parent.is_empty() {
         let keep = |of: &mut Vec<Candidate>| of.retain(|it| is_for_overlay(it, &stored.family));
         candidates.iter_mut().for_each(keep);
@@ -82,6 +86,14 @@ pub(super) fn build(
         },
         rollout: assignment.rollout,
     })
+}
+
+/// The start has accepted the tokens of its preview. An agent that has come since then with another token is no member.
+fn is_served(candidate: &Candidate, accepted: &AcceptedTokens, revision: &store::Revision) -> bool {
+    let index = candidate.role.or(candidate.absent_from);
+    let role = index.and_then(|it| revision.roles.get(it as usize));
+    let new = role.zip(candidate.new_token.as_ref());
+    !accepted.enforced || new.is_none_or(|(role, token)| accepted.contains(&role.name, token))
 }
 
 fn foreign(candidates: &[Vec<Candidate>], family: &str) -> BTreeSet<Uid> {

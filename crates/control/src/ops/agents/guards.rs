@@ -61,7 +61,7 @@ fn guarded(documents: &Documents, caller: &dyn Caller, family: &store::Family) -
         let role = |role: &store::Role| (role.name.clone(), Selector::from_stored(&role.selector));
         (approvals > 0).then(|| Guarded {
             family: family.name.clone(),
-            precedence: documents.precedence(revision),
+            precedence: revision.precedence,
             roles: revision.roles.iter().map(role).collect(),
             is_target: number != family.stable,
             is_own: caller.owns_family(documents, &family.name),

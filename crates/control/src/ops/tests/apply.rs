@@ -64,29 +64,16 @@ fn settings_that_an_older_release_stored_in_the_family_lead_to_a_new_revision() 
 }
 
 #[test]
-fn two_families_with_one_precedence_are_refused() {
+fn a_family_without_a_precedence_equals_one_with_zero_and_may_share_it() {
     let mut fleet = Fleet::default();
-    fleet.apply(&[family_at("web", 10, "a")]);
-    let taken = failure!(
-        Invalid,
-        fleet.try_apply(&[family_at("db", 10, "a")], &direct())
+    let without = |name| family_at(name, 0, "a").replace("  precedence: 0\n", "");
+    fleet.apply(&[family_at("web", 0, "a")]);
+
+    let outcomes = fleet.apply(&[without("web"), without("db")]);
+    assert_eq!(
+        summary(&outcomes),
+        "Family web unchanged, Family db created"
     );
-    assert_contains(
-        taken,
-        &["family `db` has precedence 10, which family `web` has already"],
-    );
-    let both = [family_at("db", 5, "a"), family_at("kv", 5, "a")];
-    assert_contains(
-        failure!(Invalid, fleet.try_apply(&both, &direct())),
-        &["precedence 5"],
-    );
-    // A revision reserves its precedence before it is active.
-    fleet.apply(&[family_at("web", 20, "a")]);
-    let reserved = failure!(
-        Invalid,
-        fleet.try_apply(&[family_at("db", 20, "a")], &direct())
-    );
-    assert_contains(reserved, &["which family `web` has already"]);
 }
 
 #[test]

@@ -63,20 +63,6 @@ fn one_operator_cannot_hand_agents_to_a_revision_with_too_few_approvals() {
 }
 
 #[test]
-fn a_rollback_does_not_take_back_a_precedence_that_another_family_now_has() {
-    let mut fleet = Fleet::default();
-    for (number, precedence) in [(1, 10), (2, 20)] {
-        fleet.apply(&[family_at("web", precedence, "a")]);
-        fleet.make_stable("web", number);
-    }
-    assert_eq!(fleet.documents.precedence(fleet.revision("web", 1)), 10);
-    fleet.apply(&[family_at("db", 10, "a")]);
-    assert_eq!(fleet.documents.precedence(fleet.revision("web", 1)), 20);
-    assert_eq!(fleet.documents.has_precedence("web", 10), Some("db"));
-    assert_eq!(fleet.documents.has_precedence("db", 10), None);
-}
-
-#[test]
 fn a_family_with_approvals_releases_no_agent_for_a_label_alone() {
     let mut fleet = Fleet::default();
     let applied = fleet.apply(&[family("web", "a") + "  ownerChange: auto\n  approvals: 2\n"]);

@@ -101,21 +101,6 @@ fn an_unchanged_family_is_not_checked_against_agents_again() {
 }
 
 #[test]
-fn a_draft_reserves_no_precedence() {
-    let mut fleet = Fleet::default();
-    fleet.apply(&[family_at("web", 10, "a")]);
-    assert!(
-        fleet
-            .try_apply(&[family_at("db", 10, "a")], &as_draft())
-            .unwrap()[0]
-            .draft
-    );
-    fleet.apply(&[family_at("web", 10, "b")]);
-    assert!(!fleet.apply(&[family_at("db", 11, "a")])[0].draft);
-    assert_eq!(fleet.family("db").precedence, 11);
-}
-
-#[test]
 fn a_source_can_store_a_draft() {
     let mut fleet = Fleet::default();
     let request = ApplyRequest {

@@ -152,14 +152,6 @@ fn a_pruned_family_that_returns_continues_its_revision_numbers() {
 }
 
 #[test]
-fn a_precedence_is_free_once_its_family_is_pruned_in_the_same_sync() {
-    let mut fleet = Fleet::default();
-    fleet.sync(&[family_at("old", 10, "a")], "c1");
-    let outcomes = fleet.sync(&[family_at("new", 10, "a")], "c2");
-    assert_eq!(summary(&outcomes), "Family new created, Family old pruned");
-}
-
-#[test]
 fn all_objects_of_other_owners_are_refused_at_once() {
     let mut fleet = Fleet::default();
     fleet.apply(&[family("web", "a")]);

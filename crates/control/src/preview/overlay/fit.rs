@@ -97,7 +97,6 @@ pub(crate) fn too_large(
 pub(super) fn candidates<'a>(
     cx: &'a Context,
     batch: &'a Batch,
-    documents: &Documents,
     revision: &store::Revision,
     plan: &PlanSpec,
 ) -> Option<impl FnOnce() -> Found + use<'a>> {
@@ -117,7 +116,7 @@ pub(super) fn candidates<'a>(
         cx,
         batch,
         &revision.family,
-        documents.precedence(revision),
+        revision.precedence,
         revision,
     ))
 }

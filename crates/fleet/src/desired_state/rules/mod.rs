@@ -40,9 +40,11 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         })
     }
 
-    /// The claim with the highest precedence, unless it is ambiguous.
+    /// The claim with the highest precedence, unless it is ambiguous or no family wins a tie.
     fn winning_claim(&self) -> Option<Owner<'a>> {
-        self.snapshot.claims(self.agent.facts).first()?.only()
+        let mut claims = self.snapshot.claims(self.agent.facts);
+        let has_winner = self.snapshot.break_tie(&mut claims, self.agent.ownership());
+        claims.first().filter(|_| has_winner)?.only()
     }
 
     /// A decision that leaves the agent's owner and config as they are.

@@ -11,7 +11,9 @@ pub(in crate::desired_state) struct Claims<'c, 'a, F> {
     pub(super) agent: &'c Subject<'a, F>,
     /// The winning claim comes first.
     all: Vec<Claim<'a>>,
-    /// `None` if no family claims the agent, or the winning claim is ambiguous.
+    /// See [`Snapshot::tied`].
+    tied: Vec<&'a str>,
+    /// `None` if no family claims the agent, none wins a tie, or the winning claim is ambiguous.
     pub(super) winner: Option<Owner<'a>>,
 }
 
@@ -20,10 +22,13 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
         let mut all = case.snapshot.claims(case.agent.facts);
         case.snapshot
             .prefer_approved(&mut all, case.agent.ownership());
+        let tied = case.snapshot.tied(&all);
+        let has_winner = case.snapshot.break_tie(&mut all, case.agent.ownership());
         Claims {
             case,
             agent: case.agent,
-            winner: all.first().and_then(Claim::only),
+            winner: all.first().filter(|_| has_winner).and_then(Claim::only),
+            tied,
             all,
         }
     }
@@ -53,7 +58,7 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
     pub fn new_agent(&self) -> Outcome<'a> {
         self.agent.owner.is_none().then(|| match self.winner {
             Some(winner) => self.join(winner),
-            None => self.case.unchanged(Reason::Unassigned, vec![]),
+            None => self.case.unchanged(Reason::Unassigned, self.shadowed()),
         })
     }
 
@@ -101,7 +106,8 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
         let is_active = |family: &SnapshotFamily| family.stable.is_some();
         let is_changing = self.winner.is_some() || self.owning_family().is_some_and(is_active);
         let claimed_by = self.winner.map(|(family, role)| format!("{family}/{role}"));
-        self.keep(is_changing.then_some(Condition::OwnerChanging { claimed_by }))
+        let is_tie = self.winner.is_none() && !self.tied.is_empty();
+        self.keep((is_changing && !is_tie).then_some(Condition::OwnerChanging { claimed_by }))
     }
 
     pub(super) fn join(&self, owner: Owner<'a>) -> Desired<&'a str> {
@@ -114,9 +120,17 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
         self.case.unchanged(Reason::Kept, conditions)
     }
 
+    /// Conditions for the claims that do not win.
     fn shadowed(&self) -> Vec<Condition> {
-        let rest = self.all.iter().skip(1).map(|claim| claim.family.to_owned());
-        rest.map(|family| Condition::Shadowed { family }).collect()
+        let rest = self.all.iter().skip(1).map(|claim| claim.family);
+        let lower = rest.filter(|family| !self.tied.contains(family));
+        let shadowed = lower.map(|family| Condition::Shadowed {
+            family: family.to_owned(),
+        });
+        Condition::tied(&self.tied)
+            .into_iter()
+            .chain(shadowed)
+            .collect()
     }
 
     pub(super) fn owning_family(&self) -> Option<&'a SnapshotFamily> {
@@ -172,6 +186,12 @@ pub fn other_claims<F: Facts>(agent: &Subject<'_, F>, snapshot: &Snapshot) -> Ve
             family: family.to_owned(),
         },
     };
-    let families = snapshot.claims(agent.facts).into_iter().map(|c| c.family);
-    families.filter(|f| *f != owner).map(condition).collect()
+    let claims = snapshot.claims(agent.facts);
+    let tied = snapshot.tied(&claims);
+    let families = claims.iter().map(|claim| claim.family);
+    let others = families.filter(|family| *family != owner && !tied.contains(family));
+    Condition::tied(&tied)
+        .into_iter()
+        .chain(others.map(condition))
+        .collect()
 }

@@ -24,7 +24,7 @@ fn config(text: &str) -> Value {
 fn imported(edit: impl Fn(&str) -> String) -> Manifest {
     let import = from_files(&[CHART.to_owned()], "", &[], 0).unwrap();
     Manifest {
-        yaml: edit(&manifest("otel", 10, "a = b", &import, &[])),
+        yaml: edit(&manifest("otel", Some(10), "a = b", &import, &[])),
         ..Manifest::default()
     }
 }

@@ -2,6 +2,7 @@
 
 use fleet::desired_state::{
     Desired, Epoch, PreviousOwner, Reason, RevisionNumber, Snapshot, Subject, desired, key,
+    token_name,
 };
 use fleet::offer::{self, Decision, Reported, Situation, State, Why};
 use otelconfig::family::ConfigMap;
@@ -128,6 +129,7 @@ impl Evaluator<'_> {
             accepts_packages: accepts_packages(self.agent.capabilities),
             installed: installed(&self.agent),
             facts: &facts,
+            token: token_name(&self.agent.token),
             owner: ownership.owner,
             delivery: delivery.and_then(|d| Digest::from_slice(&d.hash)),
             revision: delivery.and_then(|d| RevisionNumber::stored(d.revision)),

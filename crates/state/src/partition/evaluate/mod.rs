@@ -248,6 +248,7 @@ impl<'a> Evaluator<'a> {
             uid: uid.as_bytes().to_vec(),
             first_seen_ms: ctx.now_ms,
             token: report.token.clone(),
+            needs_trust: report.token.is_empty(),
             token_labels: ctx.token_labels.clone(),
             refused: tombstone.map(|t| t.refused.clone()).unwrap_or_default(),
             ..store::Agent::default()

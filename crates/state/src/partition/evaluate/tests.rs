@@ -50,6 +50,7 @@ fn snapshot(incarnation: u16, needs: &Arc<Used>) -> Snapshot {
         owner_change: OwnerChange::Ask,
         rollout: None,
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     };

@@ -27,6 +27,8 @@ enum Decider {
     Unfit,
     /// It has no row in the variables, or its key has changed.
     OtherRow,
+    /// Its token was withdrawn from its role.
+    TokenNotAccepted,
     /// Another rule, such as a pin, an override or a rollback.
     Other,
 }
@@ -52,6 +54,9 @@ impl Decider {
             _ if has(|it| matches!(it, Condition::LacksComponents { .. })) => {
                 Decider::MissingComponents
             }
+            _ if has(|it| matches!(it, Condition::TokenNotAccepted { .. })) => {
+                Decider::TokenNotAccepted
+            }
             _ => Decider::Other,
         }
     }
@@ -72,6 +77,7 @@ impl Listed<'_> {
             many_collectors: self.decider == Decider::Unfit,
             lacks_components: self.decider == Decider::MissingComponents,
             other_row: self.decider == Decider::OtherRow,
+            token_not_accepted: self.decider == Decider::TokenNotAccepted,
             conflict: matches!(doubt(row, self.snapshot), Doubt::Conflict(_)),
         });
         // Relabelling does not exclude a member that has the target, whichever rollout offered it.

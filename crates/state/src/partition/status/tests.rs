@@ -61,6 +61,7 @@ fn a_member_that_matches_another_role_is_excluded() {
             masks: false,
         }),
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     }]
@@ -144,6 +145,7 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Snapshot {
         owner_change,
         rollout: None,
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     };
@@ -504,6 +506,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
             masks: false,
         }),
         returns: Default::default(),
+        tokens: Default::default(),
         rolled_back: vec![],
         unfinished: vec![],
     };

@@ -79,7 +79,7 @@ pub(super) fn generate(
 
     files.family = Some(import::manifest_with(
         &target.name,
-        precedence,
+        Some(precedence),
         &selector,
         &imported,
         &header,
