@@ -19,6 +19,7 @@ import test_bridge
 import test_collectors
 import test_compose
 import test_connect
+import test_defaults
 import test_images
 import test_muster
 import test_rendering
@@ -42,6 +43,7 @@ SUITES = {
         test_rendering,
     ),
     "outages": (test_state, test_connect),
+    "defaults": (test_defaults,),
 }
 # The exit code if the suite has no test of the given names.
 NO_MATCH = 3

@@ -148,7 +148,7 @@ def test_a_release_is_managed_and_protected_with_one_roll(world: World) -> None:
         company.type(line)
     company.assert_rolled_once("otel", 3)
     company.assert_protected("otel", "Managed", started)
-    for line in company.connect("relay")[1:]:
+    for line in ["muster tokens accept prod-otel prod-relay", *company.connect("relay")[1:]]:
         company.type(line)
     company.assert_rolled_once("relay", 2)
 

@@ -119,7 +119,7 @@ class Namespace:
 
     def connect(self, admin: "Cli") -> Json:
         """Creates the Secret that collectors need. Returns the values that point our chart for them at it."""
-        token = admin.run("tokens", "create", "kubernetes").strip()
+        token = admin.run("tokens", "create", "kubernetes", "--accept=kubernetes").strip()
         files = (f"--from-file={self.directory / 'ca.crt'}", f"--from-literal=token={token}")
         self.kubectl("create", "secret", "generic", "muster", *files)
         muster = {

@@ -2,7 +2,6 @@ apiVersion: muster/v1
 kind: Family
 metadata: {name: kubernetes}
 spec:
-  precedence: 100
   # A pod that keeps its uid gets the add-ons of its new values.
   ownerChange: auto
   # Only the chart reports workload.id, so these roles leave other collectors alone.

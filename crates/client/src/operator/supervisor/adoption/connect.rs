@@ -158,7 +158,8 @@ pub async fn run(args: ConnectArgs, connection: &Connection, out: Output) -> Res
     notes.iter().for_each(|it| notice(clean(it)));
     if !commands.is_empty() {
         notice(format_args!(
-            "then run these, without the first if the namespace has the Secret {SECRET}:"
+            "then run these. If the namespace has the Secret {SECRET}, replace the first with `muster tokens accept TOKEN {}`:",
+            target.name
         ));
         // Pods that rolled after a failed step would have no config.
         out.text(&(commands.join(" &&\n") + "\n"))?;
@@ -223,7 +224,7 @@ fn quoted(path: &Path) -> String {
 }
 
 fn secret_command(release: &Release, target: &Target, ca_file: Option<&Path>) -> String {
-    let mut command = format!("token=$(muster tokens create {}", target.name);
+    let mut command = format!("token=$(muster tokens create {0} --accept {0}", target.name);
     // A team sees only the agents that have its label.
     if let Some(team) = &target.owner {
         command += &format!(" --label team={}", shell_quote(team));
