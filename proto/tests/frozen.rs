@@ -550,6 +550,7 @@ fn settings() -> store::FamilySettings {
         telemetry: None,
         durability_directory: String::new(),
         may_drop: [].into(),
+        declined: None,
     }
 }
 
@@ -596,6 +597,7 @@ fn role() -> store::Role {
         collector: None,
         feature_gates: vec![],
         addons: vec![],
+        extras: [].into(),
     }
 }
 

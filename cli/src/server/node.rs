@@ -175,10 +175,8 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let figures = Figures::new(registry.clone());
     let exporting = export(figures, ended.clone());
     tokio::spawn(supervise::until("export", ended.clone(), exporting));
-    let (address, checks_users) = (
-        listener.local_addr()?,
-        certificates.is_none() && !args.insecure_public,
-    );
+    let address = listener.local_addr()?;
+    let checks_users = certificates.is_none() && !args.insecure_public;
     let incoming = places::accept(listener, gauges.connections.clone())
         .filter(move |it| std::future::ready(!checks_users || is_of_trusted_user(it, address)));
     let serving = answer(

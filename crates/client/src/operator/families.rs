@@ -130,7 +130,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     match command {
         Command::Import(args) => import::run(args, client, out).await,
         Command::Reimport(args) => reimport::of_stored(args, client, out).await,
-        Command::UpdateDefaults(args) => defaults::update(args, client, out).await,
+        Command::UpdateDefaults(args) => Box::pin(defaults::update(args, client, out)).await,
         Command::Export { family, revision } => {
             export::one(Kind::Family.named(family), revision, client, out).await
         }

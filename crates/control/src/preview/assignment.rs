@@ -393,6 +393,7 @@ mod tests {
             stratum: String::new(),
             delivery: None,
             applied: false,
+            abilities: Default::default(),
             runs_foreign_config: false,
             drifted: false,
             extended: false,

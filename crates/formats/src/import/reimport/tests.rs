@@ -110,7 +110,7 @@ fn the_edit_that_reads_a_new_nodes_pod_logs_outlasts_a_change_of_the_chart() {
     let connected = pod_logs::with_first_lines(&config(&chart));
     let import = from_files(&[connected.to_string()], "", &[], 0).unwrap();
     let family = Manifest {
-        yaml: manifest("otel", 10, "a = b", &import, &[]),
+        yaml: manifest("otel", Some(10), "a = b", &import, &[]),
         ..Manifest::default()
     };
     assert_eq!(changes(&family, &chart), [""; 0]);
