@@ -155,8 +155,7 @@ fn the_cli_sends_no_token_in_clear_to_another_host() {
 }
 
 #[test]
-#[ignore = "needs the previous release: `make upgrade`"]
-fn an_upgrade_keeps_the_registered_agents_of_other_users() {
+fn an_upgrade_of_an_older_server_keeps_the_registered_agents_of_other_users() {
     if !is_root() {
         return;
     }

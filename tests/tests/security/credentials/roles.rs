@@ -203,8 +203,7 @@ async fn families_without_a_precedence_tie_and_both_say_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the previous release: `make upgrade`"]
-async fn an_upgrade_accepts_the_tokens_of_present_and_absent_agents() {
+async fn an_upgrade_of_an_older_server_accepts_the_tokens_of_present_and_absent_agents() {
     let older = PathBuf::from(std::env::var_os("MUSTER_OLD_BIN").unwrap());
     let mut server = Server::start_as(&older, &[]);
     let cli = server.cli();
