@@ -27,7 +27,7 @@
 {{- end }}
 
 {{- /*
-Queue sizes, the time from which pod logs are read and the priority class change the pods. A release without them therefore
+The Supervisor's later variables, the time from which pod logs are read and the priority class change the pods. A release without them therefore
 gets them with the next change of its image or its Supervisor config, which replaces the pods anyway.
 */}}
 {{- $keepsPods := false }}
@@ -38,6 +38,8 @@ gets them with the next change of its image or its Supervisor config, which repl
 {{- $stampsLogs := and $readsLogs (not $keepsPods) }}
 {{- if not $keepsPods }}
 {{- $variables := include "collectors.queueSizes" $this | fromJson }}
+{{- /* A parser's error has five attributes of its own, and then its record's. This keeps those in the pod. */}}
+{{- $_ := set $variables "OTEL_LOGRECORD_ATTRIBUTE_COUNT_LIMIT" "5" }}
 {{- $config = merge (fromYaml $config) (dict "agent" (dict "env" $variables)) | toYaml }}
 {{- end }}
 
