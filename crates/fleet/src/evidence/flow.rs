@@ -101,7 +101,7 @@ pub fn flow(wave: &Wave) -> Report {
 fn ask_if_blind(wave: &Wave, mut report: Report) -> Report {
     let is_running = |it: &&Agent| matches!(it.progress, Progress::Running { .. });
     let updated = count(wave.members.iter().filter(is_running));
-    let is_blind = updated > 0 && wave.members.iter().all(|it| it.updated().is_empty());
+    let is_blind = updated > 0 && !wave.members.iter().any(is_heard);
 
     let may_ask = wave.needs_metrics && wave.may_ask && !wave.has_passed;
     if !is_blind
@@ -114,6 +114,14 @@ fn ask_if_blind(wave: &Wave, mut report: Report) -> Report {
 
     report.asks = true;
     report.with(CheckResult::Inconclusive, describe_blindness(updated))
+}
+
+/// A member whose config stays the same, as in a renamed role, goes on exporting from its old process.
+fn is_heard(member: &Agent) -> bool {
+    let Progress::Running { applied_ms, .. } = member.progress else {
+        return false;
+    };
+    !member.updated().is_empty() || member.current().iter().any(|it| it.to_ms > applied_ms)
 }
 
 /// How many of the judged members must have a problem.
