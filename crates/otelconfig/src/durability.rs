@@ -157,7 +157,7 @@ pub fn for_added_components(config: &Value, edition: Edition) -> Map {
 }
 
 /// Whether a merged config starts the generated storage.
-pub(crate) fn is_on(config: &Value) -> bool {
+pub fn is_on(config: &Value) -> bool {
     Config::of(config).extensions().contains(STORAGE)
 }
 

@@ -178,6 +178,13 @@ impl<'a> Collector<'a> {
         match settings.filter(|_| type_of(storage) == "file_storage") {
             Some(settings) => {
                 let directory = settings.as_str().or(text(settings, &["directory"]));
+                // A host reports the default directory of its start config with the variable resolved.
+                if storage == durability::STORAGE
+                    && directory.is_some_and(|it| it.ends_with("/queues"))
+                {
+                    return Location::Directory(durability::DEFAULT_DIRECTORY);
+                }
+
                 Location::Directory(
                     directory
                         .unwrap_or(DEFAULT_DIRECTORY)

@@ -1,13 +1,16 @@
 //! Finds the distinct restarts among a rollout's agents, and reads the effective configs that their risks depend on.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use otelconfig::durability;
+use otelconfig::family::ability::Abilities;
 use otelconfig::host::{LocalConfig, cleared};
 use otelconfig::restart::on_host;
 use otelconfig::value::Value;
 use partition::client::agents::GetBody;
-use partition::control::{config_map, files, masks};
+use partition::control::{config_map, extras, files, masks};
 use partition::{Candidate, merged_config};
 use proto::store;
 
@@ -61,12 +64,16 @@ pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<Res
             hosts,
         } in part
         {
-            let config = |of: &store::Revision| {
-                merged_config(&config_map(
-                    &of.roles.iter().find(|it| it.name == *role)?.config,
-                ))
+            let configs = |abilities| {
+                let config = |of: &store::Revision| {
+                    let role = of.roles.iter().find(|it| it.name == *role)?;
+                    merged_config(&extras(role).over(&config_map(&role.config), abilities))
+                };
+                revisions.map(|it| config(it).unwrap_or_default())
             };
-            let [old, new] = revisions.map(|it| config(it).unwrap_or_default());
+            let plain = LazyCell::new(|| configs(Abilities::NONE));
+            let durable = LazyCell::new(|| configs(Abilities::DURABILITY));
+
             let place = RoleName {
                 family: &revisions[1].family,
                 role,
@@ -74,7 +81,11 @@ pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<Res
             let mask = masks::of_revision(revisions[1]);
             let read = comparer.read_hosts(hosts, place, &mut risks)?;
             for effective in effective_configs(hosts, &read) {
-                risks.add(place, [&old, &new], &on_host(&old, &new, effective), &mask);
+                let [old, new] = match effective.is_some_and(durability::is_on) {
+                    true => &*durable,
+                    false => &*plain,
+                };
+                risks.add(place, [old, new], &on_host(old, new, effective), &mask);
             }
             comparer.parsed.clear();
         }
