@@ -55,7 +55,13 @@ impl Inputs<'_> {
 
         let missed = |member: &Candidate| {
             let (effective, had) = roles.get(member.role? as usize)?;
-            let is_first = !(member.unchanged || member.owned && *had);
+            // No preview has had an agent that joined at the stable revision.
+            let has_joined = member
+                .delivery
+                .as_ref()
+                .is_some_and(|it| it.rollout.is_empty());
+            let was_named = member.owned && *had && !has_joined;
+            let is_first = !member.unchanged && !was_named;
             is_first.then(|| effective.without(member.abilities))
         };
         let all = Abilities::OWN_METRICS | Abilities::DURABILITY;
