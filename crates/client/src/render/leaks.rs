@@ -27,7 +27,10 @@ pub fn report(leaks: &api::Leaks, all: bool, style: &Style) -> String {
     let mut last = style.if_wide(format!("Method:  {METHOD}\n"));
     for it in &leaks.overlays {
         last += &match leaks.overlays.len() {
-            1 => format!("Limits:  {}\n", clean(&it.limits)),
+            1 => format!(
+                "Limits:  {}\n",
+                clean(&it.limits).replace("; ", ";\n         ")
+            ),
             _ => format!("Limits of {}: {}\n", clean(&it.name), clean(&it.limits)),
         };
     }
