@@ -26,11 +26,17 @@ pub struct FleetPolicy {
     pub omitted: Omitted,
 }
 
-/// The keys that a policy's manifest leaves to their defaults. This is not stored.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The keys that a policy's manifest leaves to their defaults. This is not stored, and does not make policies unequal.
+#[derive(Clone, Copy, Debug, Default, Eq)]
 pub struct Omitted {
     pub mode: bool,
     pub unknown_destinations: bool,
+}
+
+impl PartialEq for Omitted {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl FleetPolicy {
