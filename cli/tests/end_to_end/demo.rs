@@ -34,7 +34,6 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
         "ip-10-30-0-118 ",
         "has invalid keys: spike_limit_precentage",
         "family checkout done",
-        "Requested by local/demo",
         "Found: ",
         "Protected: ",
         "records a second from 2 of 2 agents",

@@ -55,18 +55,18 @@ mod tests {
 
     #[test]
     fn a_new_gateway_and_one_from_before_a_restore_are_accepted() {
-        assert!(greet("", 2, &[], 0).is_ok());
-        assert!(greet("prod", 2, &[1; 16], 1).is_ok());
-        assert!(greet("prod", 2, &[2; 16], 0).is_ok());
+        assert!(greet("", 3, &[], 0).is_ok());
+        assert!(greet("prod", 3, &[1; 16], 1).is_ok());
+        assert!(greet("prod", 3, &[2; 16], 0).is_ok());
     }
 
     #[test]
     fn a_gateway_of_another_cluster_or_protocol_is_refused() {
         assert!(matches!(
-            greet("test", 2, &[], 0),
+            greet("test", 3, &[], 0),
             Err(Refusal::OtherName(..))
         ));
-        for protocol in [0, 1, 7] {
+        for protocol in [0, 2, 7] {
             assert!(matches!(
                 greet("prod", protocol, &[], 0),
                 Err(Refusal::Protocol(_))
@@ -74,7 +74,7 @@ mod tests {
         }
         for incarnation in [1, 2] {
             assert!(matches!(
-                greet("prod", 2, &[2; 16], incarnation),
+                greet("prod", 3, &[2; 16], incarnation),
                 Err(Refusal::OtherCluster(_))
             ));
         }

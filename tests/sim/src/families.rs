@@ -63,7 +63,7 @@ pub fn team_of(agent: u32) -> Option<&'static str> {
     Some(team(agent.checked_sub(FIRST_TEAM_AGENT)? / 2))
 }
 
-/// A revision of one of [`all`] families, and [`PLAN`].
+/// A revision of one of [`all`] families, and [`PLAN`]. It has no defaults, since these nodes have no disk for large files.
 pub fn manifests(family: &str, revision: u64, policy: OwnerChange, approvals: u32) -> String {
     let found = all().find(|(name, ..)| *name == family);
     let (_, precedence, selector) = found.expect("there are no others");
@@ -80,6 +80,7 @@ metadata: {{name: {family}}}
 spec:
   precedence: {precedence}
   telemetry: false
+  durability: false
   approvals: {approvals}
   ownerChange: {policy}
   roles: [{{name: agent, selector: {selector:?}, localConfig: merge, config: {config:?}, baseline: {baseline:?}}}]

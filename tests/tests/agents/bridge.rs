@@ -104,7 +104,7 @@ async fn a_bridge_gets_the_documented_family_unless_that_would_delete_a_collecto
 #[test]
 fn mistakes_in_a_role_for_a_bridge_are_named() {
     let server = Server::start(&[]);
-    let policy = "precedence: 200\n  policies: [{forbid: {kind: exporter, component: debug}}]";
+    let policy = "  policies: [{forbid: {kind: exporter, component: debug}}]\n  roles:";
     for (right, wrong, said) in [
         ("service.name = io", "name = io", "only an opamp-bridge"),
         (
@@ -117,7 +117,7 @@ fn mistakes_in_a_role_for_a_bridge_are_named() {
         ("v1beta1", "v1alpha1", "needs `apiVersion"),
         ("opamp-managed", "opamp-reporting", "refused by the bridge"),
         ("exporters: [debug]", "exporters: [otlp]", "`otel/edge`: "),
-        ("precedence: 200", policy, "`otel/edge`: "),
+        ("  roles:", policy, "`otel/edge`: "),
         ("  roles:", "  telemetry: true\n  roles:", "own metrics"),
     ] {
         let path = server.write("family.yaml", &documented_family().replace(right, wrong));

@@ -92,7 +92,10 @@ async fn a_filter_is_declared_in_a_family_without_telemetry() {
     let edited = proto::yaml::parse(&scene.cli.ok(&["families", "export", "edge"])).unwrap();
     let declared = proto::yaml::parse("{agent: {filter/low-severity: 90%}}").unwrap();
     assert_eq!(edited.at(&["spec", "mayDrop"]), Some(&declared));
-    assert_eq!(edited.at(&["spec", "telemetry"]), None);
+    assert_eq!(
+        edited.at(&["spec", "telemetry"]).unwrap().to_string(),
+        "false"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

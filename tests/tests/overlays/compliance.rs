@@ -153,7 +153,7 @@ async fn an_enforced_policy_blocks_apply_and_start_but_not_going_back() {
     scene.apply(&policy(&format!("mode: warn, {rules}")));
     warns("vendor.example:4317", "not an allowed destination");
 
-    scene.apply(&policy(&format!("mode: enforce, {rules}")));
+    scene.apply(&policy(&format!("unknownDestinations: warn, {rules}")));
     let error = scene.refused(&words("rollout start edge --plan quick --yes"));
     assert!(error.contains("policy/audit"), "{error}");
     let refused = sending("https://vendor.example/a.corp.example");

@@ -411,10 +411,7 @@ mod tests {
             ..Default::default()
         };
         let text = detail(&response, false, &Style::default());
-        assert!(
-            text.contains("Stable      r4\nOverlays    mask r2\n"),
-            "{text}"
-        );
+        assert!(text.contains("Stable    r4\nOverlays  mask r2\n"), "{text}");
         assert!(text.contains("stable    r3 with mask r2"), "{text}");
     }
 

@@ -241,7 +241,7 @@ mod tests {
         let waits = |check: Check| check.verdict(&[]).to_string();
         assert_eq!(
             waits(Check::Flow),
-            "inconclusive: The flow check needs `telemetry: true` in the family"
+            "inconclusive: The flow check needs own metrics, which this revision does not send"
         );
         assert_eq!(
             waits(Check::Manual("platform".into())),

@@ -56,7 +56,7 @@ fn a_mistake_is_on_the_line_of_its_key_or_of_the_closest_parent() {
     for (from, to, line) in [
         ("env = prod", "env ==== (", ":8"),
         ("  roles:", "  rolls: 1\n  roles:", ":6"),
-        ("  precedence: 1\n", "", ":4"),
+        ("      selector: env = prod\n", "", ":7"),
         ("config: 'a: 1'", "configFile: none.yaml", ":9"),
         ("kind: Family", "kind: Family\nstatus: 1", ":3"),
         ("precedence: 1", "precedence: a: b", ":5"),

@@ -248,6 +248,7 @@ kind: Family
 metadata: {{name: app-{number}}}
 spec:
   precedence: {number}
+  telemetry: false
   roles:
     - name: agent
       selector: app = app-{number}

@@ -214,7 +214,7 @@ async fn a_collector_that_is_too_old_for_telemetry_is_left_out() {
     for (version, says_so) in [("0.121", true), ("0.122", false)] {
         let config = cli.ok(&["supervisor-config", "--version", version]);
         assert_eq!(
-            config.contains("needs collector 0.122 or newer"),
+            config.contains("need collector 0.122 or newer"),
             says_so,
             "{config}"
         );

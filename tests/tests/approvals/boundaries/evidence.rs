@@ -131,6 +131,7 @@ async fn a_family_without_agents_can_go_back() {
     );
     assert!(caveats(&site).contains("no agent was updated"));
     let [mut next] = site.hosts("night", ["c"]).await;
+    ok(admin, "tokens accept night logs");
     next.until(admin, "revision", 1).await;
     assert_eq!(next.offers, 1);
 }

@@ -312,7 +312,9 @@ async fn a_revision_that_sends_its_counts_elsewhere_does_not_pass() {
             "1 agent sent counts before the update",
         )
         .await;
-        assert_eq!(json(&scene, "rollout get web")["state"], "running");
+        // The flow check hears nothing either, so it soon asks.
+        let state = json(&scene, "rollout get web")["state"].take();
+        assert!(state == "running" || state == "paused", "{state}");
     }
     until(&scene, "leaks -o wide", "no counts").await;
     expect(&scene, "rollout rollback web --reason blind --wait", 0, "");

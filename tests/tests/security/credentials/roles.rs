@@ -52,7 +52,7 @@ impl Host {
 /// Stores a family without a precedence, and the plan `all`.
 fn store(server: &Server, cli: &Cli, name: &str, marker: &str) {
     let family = family(name, 0, &[role("agent", "role = raw", &config(marker))]);
-    let family = family.replace("precedence: 0", "telemetry: false");
+    let family = family.replace("  precedence: 0\n", "");
     let manifests = format!("{family}---\n{}", plan("all", &["size: 100%"], ""));
     cli.apply(&server.write("family.yaml", &manifests));
 }
