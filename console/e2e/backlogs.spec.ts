@@ -7,7 +7,7 @@ const PLAN = plan('unchecked', '{size: 1, gate: {checks: [{check: flow, observe:
 test('a restart names the backlog first, and the agent keeps its loss', async ({ page, server }) => {
   await server.simulate({ agent: 1 }, 'agents: [{does: [blocked_exporter]}]')
   const exporter = { exporter: 'otlphttp', exporterSettings: '{endpoint: "https://backend.example"}' }
-  await server.apply(`${PLAN}---\n${family({ spec: 'telemetry: {interval: 1s}', ...exporter })}`)
+  await server.apply(`${PLAN}---\n${family({ spec: 'telemetry: {interval: 1s, errors: false}', ...exporter })}`)
   await server.rollOut('logs', 'unchecked')
 
   await page.goto('/')

@@ -287,6 +287,7 @@ impl Supervisor {
                 "MUSTER_METRICS_",
                 "MUSTER_STORAGE_DIR",
                 "MUSTER_QUEUE_BYTES_",
+                "OTEL_LOGRECORD_",
                 "muster.own_metrics",
             ]
             .iter()

@@ -666,7 +666,8 @@ fn collector(server: &std::path::Path, name: &str, body: &str) -> String {
 #[tokio::test]
 async fn a_config_that_the_agents_own_collector_refuses_is_not_stored() {
     let directory = tempfile::tempdir().unwrap();
-    let refuses = "grep -q debug/bad \"$3\" || exit 0; echo 'unknown type: debug/bad' >&2; exit 1";
+    let refuses =
+        "grep -qs debug/bad -- \"$@\" || exit 0; echo 'unknown type: debug/bad' >&2; exit 1";
     let binary = collector(directory.path(), "otelcol", refuses);
     let server = Server::start(&["--otelcol", &binary, "--otelcol", "gone=/nowhere/otelcol"]);
     let apply = |marker: &str| {

@@ -134,7 +134,7 @@ async fn after_the_timeout_the_loss_is_in_the_rollout_and_its_certificate() {
 async fn a_canary_that_loses_data_during_a_pause_stops_the_rollout_when_it_resumes() {
     let scene = Scene::of(2).await;
     scene.apply(&plan("slow", &["size: 1", "size: 100%, soak: 1h"], "hold"));
-    scene.apply(&edge("a", "first", "{interval: 1s}"));
+    scene.apply(&edge("a", "first", "{interval: 1s, errors: false}"));
     let id = scene.start("slow").await;
     let converged = |agents| move |it: &Rollout| it.total.unwrap().converged == agents;
     scene.until(&id, "the canary", converged(1)).await;

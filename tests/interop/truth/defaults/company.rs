@@ -156,7 +156,7 @@ impl Company {
     pub fn use_template(&mut self) {
         let templates = source().join("../../console/src/model/templates.ts");
         let templates = std::fs::read_to_string(templates).unwrap();
-        let (_, rest) = templates.split_once("\nspec:\n").unwrap();
+        let (_, rest) = templates.split_once("${precedence}`}\n").unwrap();
         let (settings, _) = rest.split_once("      selector:").unwrap();
 
         self.family["spec"] = from_yaml(settings);

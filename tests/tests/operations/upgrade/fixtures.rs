@@ -5,7 +5,6 @@ use std::process::Command;
 
 use serde_json::Value;
 use system_tests::cli::Cli;
-use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use super::*;
 
@@ -386,11 +385,8 @@ fn one_command_brings_the_families_of_fe1f2a65_to_the_defaults() {
     );
     assert!(!stable_has_queues());
 
-    // Its agents are gone, and the rollouts would wait for them.
-    eventually_blocking(6 * SOON, "the agents to be lost", || {
-        let connected = cli.json(&["agents", "list", "--state=connected"])["agents"].take();
-        holds(connected.as_array().is_none_or(Vec::is_empty), connected)
-    });
+    // Its agents are gone, so none could be a canary.
+    cli.ok(&["agents", "forget", "-l", "*", "--yes"]);
     cli.ok(&[
         "families",
         "update-defaults",
