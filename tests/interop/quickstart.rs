@@ -43,6 +43,7 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
         ] {
             assert!(output.contains(expected), "no `{expected}` in:\n{output}");
         }
-        assert!(output.lines().count() < 120, "too much to read:\n{output}");
+        // Previews go to the other stream.
+        assert!(output.lines().count() < 50, "too much to read:\n{output}");
     });
 }

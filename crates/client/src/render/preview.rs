@@ -48,7 +48,10 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         ("Effects", effects::list(&effects, style)),
         ("Restart risks", list(&risks)),
         ("Needs", lines(&preview.needs)),
-        ("Findings", findings(&other_findings(preview), style)),
+        (
+            "Findings",
+            findings(&other_findings(preview, detailed), style),
+        ),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
         ("Tokens to accept", list(&new_tokens(preview))),
@@ -173,20 +176,25 @@ fn before_canary(preview: &api::PreviewResponse, style: &Style) -> String {
     preview.before_canary.as_ref().map(line).unwrap_or_default()
 }
 
-/// Without the one that [`before_canary`] shows.
-fn other_findings(preview: &api::PreviewResponse) -> Vec<api::Finding> {
+/// Without the one that [`before_canary`] shows. `apply` has already said that no leak test ran, so only a `detailed` preview repeats it.
+fn other_findings(preview: &api::PreviewResponse, detailed: bool) -> Vec<api::Finding> {
     let others = preview
         .findings
         .iter()
-        .filter(|it| it.kind() != api::FindingKind::BeforeCanary);
+        .filter(|it| it.kind() != api::FindingKind::BeforeCanary)
+        .filter(|it| detailed || !says_untested(it));
     others.cloned().collect()
+}
+
+fn says_untested(finding: &api::Finding) -> bool {
+    finding.kind() == api::FindingKind::LeakTest && finding.note
 }
 
 /// Empty if no test ran and a finding already says so.
 fn test_results(preview: &api::PreviewResponse, detailed: bool, style: &Style) -> String {
-    let says_so = |it: &api::Finding| it.kind() == api::FindingKind::LeakTest && it.note;
     let not_run = |it: &api::LeakTestResult| it.outcome() == api::TestOutcome::NotTested;
-    if !detailed && preview.findings.iter().any(says_so) && preview.tests.iter().all(not_run) {
+    if !detailed && preview.findings.iter().any(says_untested) && preview.tests.iter().all(not_run)
+    {
         return String::new();
     }
     leak_tests::results(&preview.tests, style)
