@@ -40,7 +40,7 @@ fn keeps_its_config(options: &[&str]) {
     );
     let preview = site.cli.ok(&["preview", "web", "--plan", "all"]);
     assert!(
-        preview.contains("a rollback delivers the default baseline"),
+        preview.contains("a rollback cannot return 1 agent to the config from another server"),
         "{preview}"
     );
 
@@ -84,6 +84,7 @@ fn an_imported_config_runs_the_same_on_another_host() {
     let _source = site.connect(
         "source",
         &[
+            "--unmasked",
             "--config-file",
             &site.file("local.yaml", &local.to_string()),
         ],
@@ -107,8 +108,9 @@ fn an_imported_config_runs_the_same_on_another_host() {
     for absent in [&secret, "REDACTED", "opamp", "service.instance.id"] {
         assert!(!manifest.contains(absent), "{absent} in {manifest}");
     }
-    // The test's Supervisors turn the collector's metrics off.
-    assert!(manifest.contains("spec.telemetry is off"), "{manifest}");
+    // The test's Supervisors turn the collector's metrics off, and the copy is to have nothing but the source's config.
+    let declined = "\nspec:\n  telemetry: false\n  durability: false\n";
+    let manifest = manifest.replacen("\nspec:\n", declined, 1);
     let unedited = site
         .cli
         .run(&["apply", "-f", &site.file("imported.yaml", &manifest)]);

@@ -415,9 +415,17 @@ fn a_good_config_applies_while_metrics_ingest_is_overloaded() {
             assert!(response.starts_with("HTTP/1.1 200"), "{response}");
         }
     });
-    let rollout = fleet::roll_out(&site.cli, "quick");
+    let mut rollout = fleet::roll_out(&site.cli, "quick");
     drop(running);
     flood.join().unwrap();
+    // The gate asks unless one of the agent's exports has got through.
+    if rollout.rollout["cause"]
+        .to_string()
+        .contains("No metrics arrive")
+    {
+        site.cli.ok(&["rollout", "promote", FAMILY]);
+        rollout = fleet::watch(&site.cli, FAMILY);
+    }
     println!("{}", site.cli.ok(&["rollout", "get", FAMILY]));
     rollout.completed();
     assert_eq!(flow(&rollout, 0)["no_baseline"], 0, "{rollout:#?}");

@@ -30,17 +30,15 @@ async fn until_sampled(scene: &Scene, expected: usize) {
 }
 
 #[test]
-fn telemetry_round_trips_without_its_reader_and_off_changes_no_hash() {
+fn telemetry_round_trips_without_its_reader() {
     let server = Server::start(&[]);
     let cli = server.cli();
     let apply = |yaml: &str| cli.apply(&server.write("edge.yaml", yaml))["results"][0].clone();
     let config = config("one");
-    apply(&family(
-        "edge",
-        10,
-        &[role("agent", "role = agent", &config)],
-    ));
-    assert_eq!(apply(&edge(&config, "false"))["change"], "unchanged");
+    apply(&edge(&config, "false").replace("  telemetry: false\n", ""));
+    for change in ["new revision", "unchanged"] {
+        assert_eq!(apply(&edge(&config, "false"))["change"], change);
+    }
     let long = "{interval: 15s, endpoint: 'https://[::1]:4320/v1/metrics', tokenEnv: TOKEN, caFile: /ca.pem, \
                 certFile: /c.pem, keyFile: /k.pem, mayDrop: {agent: 99.5%}}";
     for telemetry in ["true", "{mayDrop: 80%}", long] {
