@@ -259,7 +259,7 @@ fn the_generated_overlay_passes_its_own_tests_for_every_oldest_version() {
             format!("    minVersion: {oldest}\n  tests: [{{alwaysKeeps: getty@tty1.service}}]\n");
         std::fs::write(&path, shipped.clone() + &more).unwrap();
         let (code, results) = test(&[&path]);
-        assert_eq!((code, results.len()), (0, 7), "{results:#?}");
+        assert_eq!((code, results.len()), (0, 9), "{results:#?}");
         assert_eq!(
             results[0]["accepted"].as_array().unwrap().len(),
             accepted,

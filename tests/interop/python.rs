@@ -21,7 +21,15 @@ fn python_client_takes_a_config_and_its_goodbye_is_heard() {
     assert_eq!(agent(&cli)["uid"].as_str().unwrap().replace('-', ""), uid);
     assert_eq!(agent(&cli)["service"], "shop");
 
-    cli.apply(&manifest(&home, "gateway", "agent"));
+    // It has no local files, so it needs none that replaces them.
+    let path = manifest(&home, "gateway", "agent");
+    let family = std::fs::read_to_string(&path).unwrap();
+    let merging = family.replace(
+        "      selector:",
+        "      localConfig: merge\n      selector:",
+    );
+    std::fs::write(&path, merging).unwrap();
+    cli.apply(&path);
     roll_out(&cli, "quick").completed();
     let config = python.event("config");
     let sent = std::fs::read_to_string(home.path().join("manifests/configs/agent.yaml")).unwrap();
