@@ -84,7 +84,6 @@ fn an_imported_config_runs_the_same_on_another_host() {
     let _source = site.connect(
         "source",
         &[
-            "--unmasked",
             "--config-file",
             &site.file("local.yaml", &local.to_string()),
         ],

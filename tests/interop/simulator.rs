@@ -159,7 +159,8 @@ fn a_simulated_restart_sends_what_a_real_one_does() {
     let overlay = std::fs::read_to_string(overlay).unwrap();
     let overlay = site.file(
         "overlay.yaml",
-        &overlay.replace("interval: 10s", "interval: 1s"),
+        // Only the real collector has the native engine.
+        &overlay.replace("interval: 10s", "interval: 1s\n    native: false"),
     );
     site.cli.ok(&["apply", "-f", &overlay]);
     complete(&site, "overlay/personal-data");

@@ -20,8 +20,7 @@ kind: Family
 metadata: {name: ${name}}
 spec:
   precedence: ${precedence}
-  ${spec.includes('telemetry') ? '' : 'telemetry: false'}
-  ${spec}
+  ${spec.includes('telemetry') ? spec : `telemetry: false\n  ${spec}`.trimEnd()}
   roles:
     - name: ${role}
       selector: role = ${role}

@@ -57,7 +57,7 @@ pub struct Ledger {
     /// Entries seen, and a sum of all of them in order: what makes two replicas comparable anywhere.
     pub entries: u64,
     pub trail: u64,
-    /// Version of the newest family or rollout: the epoch of the desired state.
+    /// Version of the newest family, rollout or list of accepted tokens: the epoch of the desired state.
     pub epoch: u64,
     pub floor: u64,
     pub head: audit::Head,
@@ -184,6 +184,7 @@ impl Ledger {
                 self.rollouts.insert(stored.id, Arc::new(doc));
                 self.epoch = version;
             }
+            table::ACCEPTED_TOKENS => self.epoch = version,
             table::MEMBERS => {
                 let (id, chunk) = key.split_last_chunk::<5>()?;
                 let list = self.lists.entry(String::from_utf8_lossy(id).into());

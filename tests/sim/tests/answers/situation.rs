@@ -121,7 +121,9 @@ impl<'s> Situation<'s> {
     pub async fn apply_config(&mut self, patch: &Map) -> Result<(), String> {
         let config = over(self.config.clone(), patch);
         let (role, text) = (&self.role, to_yaml(&Value::Map(config.clone())));
-        let roles = format!("roles: [{{name: {role}, selector: app = shop, config: {text:?}}}]");
+        let roles = format!(
+            "roles: [{{name: {role}, selector: app = shop, localConfig: merge, config: {text:?}}}]"
+        );
         self.apply("Family", FAMILY, over(parse_map(&roles), &self.family))
             .await?;
         self.config = config;

@@ -128,6 +128,8 @@ async fn a_start_accepts_no_token_that_its_preview_did_not_show() {
     let mut member = Host::new(&server, "member", &own).await;
     member.is_offered().await;
     store(&server, &admin, "pay", "one");
+    let waves = plan("all", &["size: 1", "size: 100%"], "");
+    admin.apply(&server.write("plan.yaml", &waves));
     let preview = admin.json(&["preview", "pay", "--plan", "all"]);
 
     let mut stranger = Host::new(&server, "stranger", &other).await;
@@ -163,7 +165,7 @@ async fn tokens_can_be_named_before_any_agent_exists() {
             "tokens accept other pay/agnet",
             "family pay has no role `agnet`",
         ),
-        ("tokens accept other pay/", "role name"),
+        ("tokens accept other pay/", "role `` is not a name"),
         ("tokens accept first-admin pay", "belongs to an operator"),
         (
             "tokens withdraw named pay/agent",
