@@ -255,8 +255,9 @@ fn the_generated_overlay_passes_its_own_tests_for_every_oldest_version() {
     for (oldest, accepted) in [("0.156.0", 19), ("0.146.0", 23)] {
         let home = Home::new();
         let path = home.path().join("overlay.yaml");
-        let more =
-            format!("    minVersion: {oldest}\n  tests: [{{alwaysKeeps: getty@tty1.service}}]\n");
+        let more = format!(
+            "    minVersion: {oldest}\n    native: false\n  tests: [{{alwaysKeeps: getty@tty1.service}}]\n"
+        );
         std::fs::write(&path, shipped.clone() + &more).unwrap();
         let (code, results) = test(&[&path]);
         assert_eq!((code, results.len()), (0, 9), "{results:#?}");

@@ -22,7 +22,7 @@ fn python_client_takes_a_config_and_its_goodbye_is_heard() {
     assert_eq!(agent(&cli)["service"], "shop");
 
     // It has no local files, so it needs none that replaces them.
-    let path = manifest(&home, "gateway", "agent");
+    let path = manifest(&home, "gateway", "agent").join("fleet.yaml");
     let family = std::fs::read_to_string(&path).unwrap();
     let merging = family.replace(
         "      selector:",
