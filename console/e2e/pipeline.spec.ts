@@ -3,7 +3,7 @@ import { AgentService } from '../src/gen/muster/v1/agents_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { UsageService } from '../src/gen/muster/v1/usage_pb'
 import { expectAccessible, loadAxe } from './support/axe'
-import { button, card, heading, link, signIn } from './support/console'
+import { button, card, heading, link, signIn, typeManifest } from './support/console'
 import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
 
@@ -62,8 +62,7 @@ test("a role's tab completes a component that no agent runs, and the picture and
   const second = '    - {name: gateway, selector: role = gateway, config: "service: {pipelines: {traces: {}}}"}\n'
   await server.apply(family())
   await page.goto('/families/logs/edit')
-  await page.getByRole('textbox', { name: 'Manifest' }).press('ControlOrMeta+End')
-  await page.keyboard.insertText(second)
+  await typeManifest(page, family() + second)
   await expect(card(page, 'Pipelines of role gateway')).toContainText('added')
 
   await button(page, 'Role agent').click()

@@ -45,6 +45,6 @@ test('a protocol that a collector reports as off is not closed, but can be opene
   await expect(page.getByRole('main')).not.toContainText('4317')
   await preview(family())
   await expect(card(page, 'What this change can do')).toContainText(
-    /new listener.*localhost:4317.*4318, unless a local config/,
+    /new listener.*localhost:4317.*no longer listen on localhost:4318/,
   )
 })

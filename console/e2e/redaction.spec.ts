@@ -42,7 +42,7 @@ test('an editor and an approver roll out redaction, from the catalog to the audi
     await expect(page).not.toHaveURL(first)
     await expect(card(page, 'Role agent')).toContainText('manual: security')
     await expect(card(page, 'Role agent')).toContainText('only local config files')
-    await expect(page.locator('.notice').filter({ hasText: 'baseline' })).toHaveCount(1)
+    await expect(page.locator('.notice').filter({ hasText: 'baseline' })).toHaveCount(0)
     await act(page, 'Start rollout')
     await expect(rolloutStatus(page)).toHaveText('awaiting approval')
     await expect(button(page, 'Approve')).toBeDisabled()
