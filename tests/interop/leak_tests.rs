@@ -252,15 +252,26 @@ fn a_value_that_must_be_kept_fails_only_where_others_arrive() {
 fn the_generated_overlay_passes_its_own_tests_for_every_oldest_version() {
     let shipped =
         std::fs::read_to_string(shipped_overlay().with_file_name("personal-data.yaml")).unwrap();
-    for (oldest, accepted) in [("0.156.0", 19), ("0.146.0", 23)] {
+
+    // Before 0.155, the stock engine cannot mask by name.
+    let is_by_name = |line: &&str| {
+        let line = line.trim_start();
+        line.starts_with("- credentials") || line.starts_with("keys:")
+    };
+    let lines = shipped.split_inclusive('\n');
+    let by_value = String::from_iter(lines.filter(|it| !is_by_name(it)));
+
+    for (oldest, overlay, tests, accepted) in
+        [("0.156.0", &shipped, 9, 19), ("0.146.0", &by_value, 7, 23)]
+    {
         let home = Home::new();
         let path = home.path().join("overlay.yaml");
         let more = format!(
             "    minVersion: {oldest}\n    native: false\n  tests: [{{alwaysKeeps: getty@tty1.service}}]\n"
         );
-        std::fs::write(&path, shipped.clone() + &more).unwrap();
+        std::fs::write(&path, overlay.clone() + &more).unwrap();
         let (code, results) = test(&[&path]);
-        assert_eq!((code, results.len()), (0, 9), "{results:#?}");
+        assert_eq!((code, results.len()), (0, tests), "{results:#?}");
         assert_eq!(
             results[0]["accepted"].as_array().unwrap().len(),
             accepted,
