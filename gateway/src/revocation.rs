@@ -1,7 +1,7 @@
 //! Ends WebSockets and gRPC streams whose token stopped being valid after they were opened.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,6 +9,7 @@ use futures::StreamExt;
 use http::{HeaderMap, Response};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::body::Frame;
+use parking_lot::Mutex;
 use proto::credential::is_credential;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -37,10 +38,12 @@ impl Revocations {
     pub fn watch(&self, bearer: Option<&str>) -> Arc<CancellationToken> {
         if let Some(secret) = bearer.filter(|bearer| is_credential(bearer)) {
             let revoked = Arc::default();
-            lock(&self.credentials).push((secret.into(), Arc::downgrade(&revoked)));
+            self.credentials
+                .lock()
+                .push((secret.into(), Arc::downgrade(&revoked)));
             return revoked;
         }
-        let mut tokens = lock(&self.tokens);
+        let mut tokens = self.tokens.lock();
         let shared = tokens.entry(bearer.map(str::to_owned)).or_default();
         Arc::new(shared.child_token())
     }
@@ -50,7 +53,9 @@ impl Revocations {
         loop {
             for _ in 0..CREDENTIAL_RECHECKS {
                 tokio::time::sleep(RECHECK).await;
-                let invalid: Vec<_> = lock(&self.tokens)
+                let invalid: Vec<_> = self
+                    .tokens
+                    .lock()
                     .extract_if(|bearer, _| access.agent(bearer.as_deref()).is_err())
                     .collect();
                 for (_, connections) in invalid {
@@ -63,7 +68,7 @@ impl Revocations {
 
     /// Outside the lock and in small steps, so that a large fleet delays no handshake.
     async fn check_credentials(&self, access: &impl Access) {
-        let watched = std::mem::take(&mut *lock(&self.credentials));
+        let watched = std::mem::take(&mut *self.credentials.lock());
         let mut valid = Vec::with_capacity(watched.len());
         for (secret, connection) in watched {
             match connection.upgrade() {
@@ -73,14 +78,10 @@ impl Revocations {
             }
             tokio::task::coop::consume_budget().await;
         }
-        let mut credentials = lock(&self.credentials);
+        let mut credentials = self.credentials.lock();
         valid.append(&mut credentials);
         *credentials = valid;
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Ends a gRPC response with UNAUTHENTICATED once `is_valid` returns false.

@@ -15,8 +15,9 @@ pub use components::Distribution;
 pub use health::{Health, tree};
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use proto::opamp::AgentConfigMap;
 use proto::uid::Uid;
 use serde_json::{Value, json};
@@ -149,7 +150,7 @@ impl Composer {
     /// The text it would report with FAILED: a body that is no YAML map.
     pub fn compose(&self, map: &AgentConfigMap) -> Composition {
         let key = key(map);
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if known.len() >= REMEMBERED {
             known.clear();
         }

@@ -1,9 +1,10 @@
 //! The part of a shell that both transports share: clock, timers, orders, counting.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::opamp::RemoteConfigStatuses;
 use proto::uid::Uid;
 use tokio::sync::mpsc;
@@ -277,7 +278,7 @@ impl Driver {
             alive,
             ..View::of(&self.agent)
         };
-        *self.view.lock().unwrap_or_else(PoisonError::into_inner) = view;
+        *self.view.lock() = view;
     }
 }
 

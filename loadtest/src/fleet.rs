@@ -9,9 +9,10 @@ mod handle;
 pub use config::{FleetConfig, Numbering, Transport};
 pub use handle::{AgentHandle, AgentState};
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use proto::uid::Uid;
 use tokio::sync::mpsc;
 
@@ -180,7 +181,7 @@ impl Fleet {
         host: Option<usize>,
         delay: Duration,
     ) -> usize {
-        let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut agents = self.agents.lock();
         let index = agents.len();
         let identity = identity(index);
         let role = &identity.role.clone();
@@ -253,10 +254,7 @@ impl Fleet {
 
     /// How many agents there are, started or not.
     pub fn len(&self) -> usize {
-        self.agents
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .len()
+        self.agents.lock().len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -269,15 +267,12 @@ impl Fleet {
     ///
     /// If there is none.
     pub fn agent(&self, index: usize) -> AgentHandle {
-        self.agents.lock().unwrap_or_else(PoisonError::into_inner)[index].clone()
+        self.agents.lock()[index].clone()
     }
 
     /// All agents, by index.
     pub fn agents(&self) -> Vec<AgentHandle> {
-        self.agents
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.agents.lock().clone()
     }
 
     pub fn uids(&self) -> Vec<Uid> {

@@ -6,10 +6,10 @@ pub use sample::{Sample, Sampler};
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use parking_lot::Mutex;
 use proto::opamp::RemoteConfigStatuses;
 use proto::uid::Uid;
 use serde::Serialize;
@@ -170,15 +170,15 @@ impl Record {
     }
 
     pub(crate) fn acknowledged(&self, outcome: Outcome) {
-        held(&self.outcomes).push(outcome);
+        self.outcomes.lock().push(outcome);
     }
 
     /// Takes the offers and outcomes and forgets the statuses, so that a long run does not accumulate them.
     pub(crate) fn drain_events(&self) -> (Vec<Offer>, Vec<Outcome>) {
-        held(&self.reports).clear();
-        let outcomes = std::mem::take(&mut *held(&self.outcomes));
-        held(&self.package_offers).clear();
-        (std::mem::take(&mut *held(&self.offers)), outcomes)
+        self.reports.lock().clear();
+        let outcomes = std::mem::take(&mut *self.outcomes.lock());
+        self.package_offers.lock().clear();
+        (std::mem::take(&mut *self.offers.lock()), outcomes)
     }
 
     /// The initial agents whose last response came before `at`.
@@ -194,7 +194,9 @@ impl Record {
         if let Some(answered) = self.answered_ms.get(agent) {
             answered.store(self.now().as_millis() as u64, Relaxed);
         }
-        held(&self.shards[agent % SHARDS]).saturating_record(latency.as_micros() as u64);
+        self.shards[agent % SHARDS]
+            .lock()
+            .saturating_record(latency.as_micros() as u64);
     }
 
     pub(crate) fn note(&self, agent: usize, uid: Uid, note: &Note) {
@@ -209,7 +211,7 @@ impl Record {
                     _ => (&self.counters.package_offers, &self.package_offers),
                 };
                 add(counter);
-                held(offers).push(Offer {
+                offers.lock().push(Offer {
                     agent,
                     uid,
                     hash: hash.clone(),
@@ -223,7 +225,7 @@ impl Record {
             } => {
                 self.count_status(*status);
                 let (hash, status, error) = (hash.clone(), *status, error.clone());
-                held(&self.reports).push(Report {
+                self.reports.lock().push(Report {
                     agent,
                     uid,
                     hash,
@@ -266,22 +268,22 @@ impl Record {
 
     /// Each offer, in the order of arrival.
     pub fn offers(&self) -> Vec<Offer> {
-        held(&self.offers).clone()
+        self.offers.lock().clone()
     }
 
     pub fn package_offers(&self) -> Vec<Offer> {
-        held(&self.package_offers).clone()
+        self.package_offers.lock().clone()
     }
 
     /// Each status, in the order of sending; a status repeated in a full report counts again.
     pub fn reports(&self) -> Vec<Report> {
-        held(&self.reports).clone()
+        self.reports.lock().clone()
     }
 
     /// Offers per config hash, in hexadecimal.
     pub fn offers_per_hash(&self) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
-        for offer in held(&self.offers).iter() {
+        for offer in self.offers.lock().iter() {
             *counts.entry(hex::encode(&offer.hash)).or_default() += 1;
         }
         counts
@@ -290,7 +292,7 @@ impl Record {
     /// What was offered more than once to one agent, with the times.
     pub fn repeated_offers(&self) -> Vec<(Uid, Vec<u8>, Vec<Duration>)> {
         let mut times: BTreeMap<(Uid, Vec<u8>), Vec<Duration>> = BTreeMap::new();
-        for offer in held(&self.offers).iter() {
+        for offer in self.offers.lock().iter() {
             times
                 .entry((offer.uid, offer.hash.clone()))
                 .or_default()
@@ -307,12 +309,12 @@ impl Record {
     pub(crate) fn drain_latencies(&self) -> Histogram<u64> {
         let mut interval = histogram();
         for shard in &self.shards {
-            let mut shard = held(shard);
+            let mut shard = shard.lock();
             if interval.add(&*shard).is_ok() {
                 shard.reset();
             }
         }
-        let _ = held(&self.total).add(&interval);
+        let _ = self.total.lock().add(&interval);
         interval
     }
 
@@ -324,9 +326,9 @@ impl Record {
         self.counters.fill(&mut snapshot);
         snapshot.started = self.started.load(Relaxed).max(0) as u64;
         snapshot.connected = self.connected.load(Relaxed).max(0) as u64;
-        let mut total = held(&self.total).clone();
+        let mut total = self.total.lock().clone();
         for shard in &self.shards {
-            let _ = total.add(&*held(shard));
+            let _ = total.add(&*shard.lock());
         }
         snapshot.p50_us = total.value_at_quantile(0.5);
         snapshot.p99_us = total.value_at_quantile(0.99);
@@ -337,9 +339,4 @@ impl Record {
 
 fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3).expect("the bounds and digits are legal")
-}
-
-/// Nothing panics while holding these locks, and a count is right after each step.
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

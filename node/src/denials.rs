@@ -1,9 +1,8 @@
 //! Writes denied requests to the audit log, within the limits of [`fleet::governance::denials`].
 
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use fleet::governance::denials::Window;
 use partition::chain;
 use partition::ledger::{act, entry};
 use proto::edge::Denials;
@@ -24,7 +23,7 @@ impl Node {
     pub async fn audit_forbidden(&self, actor: &str, method: &str, reason: &str) {
         self.denied.forbidden.inc();
         let object = format!("api/{method}");
-        if self.denial_window().admit(actor, &object, 1) {
+        if self.denials.lock().admit(actor, &object, 1) {
             self.append_denials(vec![denial(actor, object, reason)])
                 .await;
         }
@@ -55,7 +54,7 @@ impl Node {
         };
         let object = format!("listener/{listener}");
         let key = format!("{object}{cause}");
-        if self.denial_window().admit(UNAUTHENTICATED, &key, *count) {
+        if self.denials.lock().admit(UNAUTHENTICATED, &key, *count) {
             let (node, event) = (self.clone(), denial(UNAUTHENTICATED, object, &reason));
             tokio::spawn(async move { node.append_denials(vec![event]).await });
         }
@@ -63,7 +62,7 @@ impl Node {
 
     /// Ends the current window with one event for each actor that had denials suppressed.
     pub(crate) async fn summarise_denials(self: Arc<Self>) {
-        let window = std::mem::take(&mut *self.denial_window());
+        let window = std::mem::take(&mut *self.denials.lock());
         let summary = |(actor, count): (String, u64)| {
             let detail = format!(
                 "further denials in the last {} minutes: {count}",
@@ -73,10 +72,6 @@ impl Node {
         };
         self.append_denials(window.suppressed().map(summary).collect())
             .await;
-    }
-
-    fn denial_window(&self) -> MutexGuard<'_, Window> {
-        self.denials.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn append_denials(&self, events: Vec<Act>) {

@@ -4,8 +4,9 @@ mod expiring;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::{Mutex, MutexGuard};
 use partition::LinkChange;
 use proto::cluster::GatewayDescription;
 use proto::edge::{Answered, Downward, Load, RegionLoad};
@@ -54,7 +55,7 @@ impl PresenceQueues {
     }
 
     pub(crate) fn queues(&self) -> MutexGuard<'_, BTreeMap<usize, Queue>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -79,12 +80,9 @@ pub struct Streams {
 }
 
 impl Gateways {
-    fn state(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Queues>>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn add_stream(&self, gateway: &str, queues: Queues) {
-        self.state()
+        self.streams
+            .lock()
             .entry(gateway.to_owned())
             .or_default()
             .push(queues);
@@ -92,7 +90,7 @@ impl Gateways {
 
     /// Removes the streams that have closed.
     pub(crate) fn remove_closed(&self) {
-        let mut state = self.state();
+        let mut state = self.streams.lock();
         for streams in state.values_mut() {
             streams.retain(|stream| stream.down.strong_count() > 0);
         }
@@ -100,7 +98,7 @@ impl Gateways {
     }
 
     pub(crate) fn has(&self, gateway: &str) -> bool {
-        self.state().contains_key(gateway)
+        self.streams.lock().contains_key(gateway)
     }
 
     /// Records a gateway's load, and returns that of the gateways whose `--region` passes `is_peer`.
@@ -110,7 +108,7 @@ impl Gateways {
         load: Load,
         is_peer: impl Fn(&str) -> bool,
     ) -> RegionLoad {
-        let mut state = self.state();
+        let mut state = self.streams.lock();
         if let Some(newest) = state.get_mut(gateway).and_then(|it| it.last_mut()) {
             newest.load = Some(load);
         }
@@ -128,11 +126,11 @@ impl Gateways {
 
     /// Holds the lock throughout, so that no gateway is added or removed during the visit.
     pub(crate) fn each_name(&self, visit: impl Fn(&str)) {
-        self.state().keys().for_each(|name| visit(name));
+        self.streams.lock().keys().for_each(|name| visit(name));
     }
 
     pub fn describe(&self) -> Vec<GatewayDescription> {
-        let state = self.state();
+        let state = self.streams.lock();
         let all = state
             .iter()
             .filter_map(|(name, streams)| Some((name, streams.last()?)));
@@ -153,7 +151,7 @@ impl Gateways {
             unnoted: self.unnoted.load(Ordering::Relaxed),
             ..Streams::default()
         };
-        for queues in self.state().values().flatten() {
+        for queues in self.streams.lock().values().flatten() {
             all.streams += 1;
             all.reports += REPORTS.saturating_sub(queues.permits.available_permits());
             all.answers += waiting(&queues.answers);

@@ -7,7 +7,6 @@ use control::leaks::{self, Request};
 use partition::ledger::Log;
 
 use crate::local::{LeakScan, Node};
-use crate::replicas::lock;
 
 /// Agents that a scan lists for each overlay. Those that leak come first.
 const LISTED: usize = 200;
@@ -44,13 +43,13 @@ impl Node {
             applied,
             reusable_until,
         });
-        *lock(&self.leak_scan) = Some(scan.clone());
+        *self.leak_scan.lock() = Some(scan.clone());
         scan
     }
 
     /// The latest scan, unless it is old or incomplete, or an operator or a rollout has changed anything since.
     pub fn recent_leaks(&self) -> Option<Arc<LeakScan>> {
-        let scan = lock(&self.leak_scan).clone()?;
+        let scan = self.leak_scan.lock().clone()?;
         (scan.applied == self.control_ledger.applied() && Instant::now() < scan.reusable_until)
             .then_some(scan)
     }

@@ -30,7 +30,7 @@ use crate::ledger::Replica;
 use crate::local::{Compared, Node};
 use crate::otelcol::{self, Otelcol};
 use crate::peers::{Cluster, RaftTransport};
-use crate::replicas::{Replicas, lock};
+use crate::replicas::Replicas;
 use crate::storage::Switch;
 use crate::store::{GroupSettings, StartError, open, start_group};
 
@@ -137,7 +137,7 @@ impl Node {
             .with_package_hosts(config.package_hosts)
             .with_installation(&config.installation);
         let node = Arc::new(Node {
-            store: std::sync::Mutex::new(Some(store.clone())),
+            store: parking_lot::Mutex::new(Some(store.clone())),
             context,
             otelcol: Otelcol::new(config.otelcol, config.otelcol_candidates),
             denials: Default::default(),
@@ -166,7 +166,7 @@ impl Node {
             notices,
             resend_requested: tokio::sync::Notify::new(),
             stop: CancellationToken::new(),
-            tasks: std::sync::Mutex::default(),
+            tasks: parking_lot::Mutex::default(),
         });
         node.start_replicas(&store).await?;
         node.renew_leases().await;
@@ -195,7 +195,7 @@ impl Node {
         self.is_stopping.store(true, Ordering::SeqCst);
         handover::drain(self).await;
         self.stop.cancel();
-        let own = std::mem::take(&mut *lock(&self.tasks));
+        let own = std::mem::take(&mut *self.tasks.lock());
         let mut tasks: Vec<_> = self.replicas.take_tasks().chain([own]).collect();
         let ending = async {
             for tasks in &mut tasks {
@@ -222,7 +222,7 @@ impl Node {
             self.control_ledger.group().release().await;
         };
         let _late = tokio::time::timeout(APPLY_TIMEOUT, applying).await;
-        let store = lock(&self.store).take();
+        let store = self.store.lock().take();
         if let Some(store) = store {
             store.close();
         }

@@ -1,11 +1,12 @@
 //! [`Node`], the state that a running node's services and tasks share.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use control::Context;
+use parking_lot::{Mutex, MutexGuard};
 use partition::Partition;
 use partition::control::ControlMirror;
 use partition::runtime::Instant;
@@ -24,7 +25,7 @@ use crate::ledger::{Ledger, Replica};
 use crate::otelcol::Otelcol;
 use crate::peers::Cluster;
 use crate::peers::group::{AnyGroup, any};
-use crate::replicas::{RegionReplicas, Replicas, lock};
+use crate::replicas::{RegionReplicas, Replicas};
 use crate::store::group_of;
 
 /// Long enough for the control group to elect a new leader.
@@ -32,7 +33,7 @@ const CONTROL_LEADER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A running node. It dereferences to its [`Context`].
 pub struct Node {
-    pub(crate) store: std::sync::Mutex<Option<Store>>,
+    pub(crate) store: parking_lot::Mutex<Option<Store>>,
     pub(crate) context: Context,
     /// Validates configs with real collector binaries.
     pub otelcol: Otelcol,
@@ -54,7 +55,7 @@ pub struct Node {
     pub backing_up: Arc<tokio::sync::Semaphore>,
     /// Allows one `muster cluster apply` at a time.
     pub applying_plan: Arc<tokio::sync::Semaphore>,
-    pub(crate) denials: std::sync::Mutex<fleet::governance::denials::Window>,
+    pub(crate) denials: parking_lot::Mutex<fleet::governance::denials::Window>,
     pub(crate) denied: Totals,
     pub(crate) keep_absent: Option<Duration>,
     pub(crate) settings: membership::settings::Settings,
@@ -72,7 +73,7 @@ pub struct Node {
     /// Wakes the task that tells gateways again which agents have pending work.
     pub(crate) resend_requested: tokio::sync::Notify,
     pub(crate) stop: CancellationToken,
-    pub(crate) tasks: std::sync::Mutex<tokio::task::JoinSet<()>>,
+    pub(crate) tasks: parking_lot::Mutex<tokio::task::JoinSet<()>>,
 }
 
 /// What every overlay has counted: see [`Node::recent_leaks`].
@@ -103,7 +104,7 @@ impl Compared {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, u64>> {
-        lock(&self.0)
+        self.0.lock()
     }
 }
 
@@ -143,7 +144,7 @@ impl Node {
     /// Asks for a replica to be started because a peer sent it a message. The peer will retry that message.
     fn request_replica(&self, partition: usize) {
         if self.layout().partitions().contains(&partition) {
-            lock(&self.replicas.requested).insert(partition);
+            self.replicas.requested.lock().insert(partition);
             self.replicas.wake.notify_one();
         }
     }
@@ -243,12 +244,12 @@ impl Node {
 
     /// The expiring certificates in another node's last response: Unix milliseconds by flag.
     pub fn last_expiring(&self, node: NodeId) -> BTreeMap<String, u64> {
-        lock(&self.expiring).get(&node).cloned().unwrap_or_default()
+        self.expiring.lock().get(&node).cloned().unwrap_or_default()
     }
 
     /// Returns `None` after shutdown has closed the store.
     pub(crate) fn open_store(&self) -> Option<Store> {
-        lock(&self.store).clone()
+        self.store.lock().clone()
     }
 
     /// The number of batches of notices that the slowest gateway has not received yet.

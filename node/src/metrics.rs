@@ -12,12 +12,13 @@ mod upkeep;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use control::context::tally::{Counts, STEPS};
 use governance::Governance;
 use latencies::Latencies;
+use parking_lot::Mutex;
 use partition::client::Query;
 use partition::client::agents::CountLinks;
 use partition::{Partition, QuotaUsage, Recorded};
@@ -151,7 +152,7 @@ impl Metrics {
             *rollouts.entry(state.name()).or_default() += 1;
         }
         let governance = Governance::of(&node.control.read(), partition::ledger::now_ms());
-        *self.known() = Known {
+        *self.known.lock() = Known {
             node: Arc::downgrade(node),
             agents,
             deliveries,
@@ -160,13 +161,9 @@ impl Metrics {
         };
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn look(&self) -> Seen {
         let (node, agents, deliveries, rollouts, governance) = {
-            let known = self.known();
+            let known = self.known.lock();
             let (agents, rollouts) = (known.agents.clone(), known.rollouts.clone());
             let governance = known.governance.clone();
             (

@@ -108,7 +108,7 @@ async fn follow_leaks(node: &Arc<Node>) {
         tokio::time::sleep(pause).await;
         let has_overlays = !node.control.read().overlays.is_empty();
         if !has_overlays || !node.leads() || node.control_ledger.sync().await.is_err() {
-            *crate::replicas::lock(&node.leak_scan) = None;
+            *node.leak_scan.lock() = None;
             continue;
         }
         // Without its webhooks, a leak would be recorded as announced.

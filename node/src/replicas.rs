@@ -1,9 +1,10 @@
 //! The partition replicas that run on this node. `lifecycle` starts and removes them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use partition::Partition;
 use proto::uid::Uid;
 use state::layout::{Layout, Region};
@@ -95,11 +96,7 @@ impl Replicas {
 
     /// Removes and returns the tasks of all replicas, so that shutdown can wait for them.
     pub(crate) fn take_tasks(&self) -> impl Iterator<Item = JoinSet<()>> + use<> {
-        let all = std::mem::take(&mut *lock(&self.tasks));
+        let all = std::mem::take(&mut *self.tasks.lock());
         all.into_values().map(|(_, tasks)| tasks)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

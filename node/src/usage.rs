@@ -10,9 +10,9 @@ pub mod queries;
 pub mod throughput;
 
 use std::collections::HashMap;
-use std::sync::MutexGuard;
 
 use fleet::flows::history::History;
+use parking_lot::MutexGuard;
 use proto::edge::{Report, Samples};
 use proto::uid::Uid;
 
@@ -25,7 +25,7 @@ use crate::local::Node;
 impl Node {
     /// Take no other lock while holding it.
     pub fn throughput_history(&self) -> MutexGuard<'_, History> {
-        crate::replicas::lock(&self.throughput_history)
+        self.throughput_history.lock()
     }
 
     /// Records a gateway's samples. It touches only memory, and needs no leader.

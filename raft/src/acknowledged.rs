@@ -5,7 +5,8 @@
 //! Invariant: only what was said to the same leader in the same term counts, since another one may rightly truncate.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::NodeId;
 use crate::types::Vote;
@@ -17,7 +18,7 @@ pub(crate) struct Acknowledged(Mutex<BTreeMap<NodeId, (Vote, u64)>>);
 impl Acknowledged {
     /// The follower has flushed this leader's log up to `index`. Answers may come in any order.
     pub(crate) fn note(&self, follower: NodeId, leader: Vote, index: u64) {
-        let mut followers = self.lock();
+        let mut followers = self.0.lock();
         let known = followers.entry(follower).or_insert((leader, index));
         if *known < (leader, index) {
             *known = (leader, index);
@@ -26,12 +27,8 @@ impl Acknowledged {
 
     /// Has the follower said so of this entry?
     pub(crate) fn covers(&self, follower: NodeId, leader: Vote, index: u64) -> bool {
-        let known = self.lock().get(&follower).copied();
+        let known = self.0.lock().get(&follower).copied();
         known.is_some_and(|(to, upto)| to == leader && index <= upto)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Vote, u64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,9 +10,10 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::iter::Peekable;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use parking_lot::Mutex;
 use rocksdb::Snapshot;
 
 use crate::store::{Cursor, Db, keys};
@@ -132,10 +133,7 @@ impl View {
     }
 
     fn ask(&self, request: Request) -> Result<Reply, Fatal> {
-        self.reader
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .ask(request)
+        self.reader.lock().ask(request)
     }
 }
 
@@ -232,9 +230,10 @@ impl Reader {
     }
 
     fn ask(&mut self, request: Request) -> Result<Reply, Fatal> {
-        lock(&self.desk).request = Some(request);
+        self.desk.lock().request = Some(request);
         self.poll();
-        lock(&self.desk)
+        self.desk
+            .lock()
             .reply
             .take()
             .unwrap_or_else(|| Err(out_of_step()))
@@ -253,11 +252,11 @@ async fn serve(db: Arc<Db>, desk: Arc<Mutex<Desk>>) {
     let snapshot = db.engine.snapshot();
     let mut scan = None;
     loop {
-        let request = lock(&desk).request.take();
+        let request = desk.lock().request.take();
         if let Some(request) = request {
             let reply =
                 answer(&db, &snapshot, &mut scan, request).map_err(|fatal| db.unreadable(fatal));
-            lock(&desk).reply = Some(reply);
+            desk.lock().reply = Some(reply);
         }
         let mut rested = false;
         std::future::poll_fn(|_| match std::mem::replace(&mut rested, true) {
@@ -322,10 +321,6 @@ fn answer<'a>(
             Ok(Reply::Page { rows, next })
         }
     }
-}
-
-fn lock(desk: &Mutex<Desk>) -> std::sync::MutexGuard<'_, Desk> {
-    desk.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn out_of_step() -> Fatal {

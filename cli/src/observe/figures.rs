@@ -1,11 +1,12 @@
 //! The figures of `/metrics`, sent over OTLP under the same names: one set of figures, wherever it is looked at.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use opentelemetry::metrics::Meter;
 use opentelemetry::{KeyValue, global};
+use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 
@@ -92,7 +93,7 @@ fn counter(meter: &Meter, name: &str, scrape: &Arc<Scrape>) {
 
 impl Scrape {
     fn look(&self) -> Arc<Vec<Sample>> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if let Some((at, samples)) = &*last
             && at.elapsed() < FRESH
         {

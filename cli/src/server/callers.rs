@@ -1,13 +1,14 @@
 //! Limits for each operator, so that none of them can use up what all share.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use api::PreviewQuota;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use gateway::heartbeat;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
@@ -47,7 +48,7 @@ impl Callers {
         method: &str,
         limit: usize,
     ) -> Result<(OwnedSemaphorePermit, PreviewQuota), Status> {
-        let mut callers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.0.lock();
         if callers.len() >= CALLERS_MAX {
             let is_open = |calls: &Arc<Semaphore>| Arc::strong_count(calls) > 1;
             callers.retain(|_, caller| caller.calls.values().any(is_open));

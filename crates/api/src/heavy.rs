@@ -1,9 +1,10 @@
 //! Runs CPU-heavy parts of operator calls without delaying agents.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 
 use node::Actor;
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
@@ -62,7 +63,7 @@ impl Queue {
     /// A team counts as one caller, because it can have any number of tokens.
     fn turn_of(&self, caller: &Actor) -> Arc<Semaphore> {
         let teams = caller.teams.as_ref().map(|teams| format!("{teams:?}"));
-        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.callers.lock();
         callers.retain(|_, turn| turn.strong_count() > 0);
         let known = callers.entry(teams.unwrap_or_else(|| caller.name.clone()));
         let known = known.or_default();
@@ -75,7 +76,7 @@ impl Queue {
 impl Permit {
     /// Lets another caller run while this call only waits.
     pub async fn released<T>(&self, wait: impl Future<Output = T>) -> T {
-        let set = |permit| *self.shared.lock().unwrap_or_else(PoisonError::into_inner) = permit;
+        let set = |permit| *self.shared.lock() = permit;
         set(None);
         let output = wait.await;
         set(self.queue.permits.acquire().await.ok());

@@ -4,9 +4,10 @@
 
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// While callers keep arriving, the pause between two reads is this many times the duration of the first.
@@ -82,7 +83,7 @@ impl SharedReads {
 
     fn slot(&self, key: Key, kept_until: Instant) -> Arc<Slot> {
         let now = Instant::now();
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.lock();
         entries.retain(|_, it| Arc::strong_count(&it.slot) > 1 || it.kept_until > now);
 
         let entry = entries.entry(key).or_insert_with(|| Entry {

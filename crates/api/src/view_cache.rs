@@ -1,8 +1,9 @@
 //! The views of rollouts that have been built for lists and watches.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use proto::{api, store};
 
 #[derive(Default)]
@@ -23,14 +24,10 @@ pub(crate) struct View {
     pub shown: api::Rollout,
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Views {
     /// Fills the gaps in `found`, and notes the rest as wanted. Returns whether it has them all.
     pub fn find(&self, sources: &[Source], since_ms: u64, found: &mut [Option<Arc<View>>]) -> bool {
-        let (by_id, mut wanted) = (lock(&self.by_id), lock(&self.wanted));
+        let (by_id, mut wanted) = (self.by_id.lock(), self.wanted.lock());
         for ((stored, versions), slot) in
             sources.iter().zip(&mut *found).filter(|it| it.1.is_none())
         {

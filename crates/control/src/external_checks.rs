@@ -14,11 +14,12 @@ mod promql;
 mod webhook;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use fleet::reasons::Cause;
 use fleet::rollout::{Check, CheckResult, Finding, Observed, Rollout, State, Verdict};
+use parking_lot::Mutex;
 use proto::api::ReasonKind;
 use proto::store;
 use tokio::sync::Semaphore;
@@ -125,7 +126,7 @@ impl CheckRunner {
     pub fn start_due(&self, stored: &store::Rollout, rollout: &Rollout, observed: &Observed) {
         let active = active_checks(&stored.id, rollout);
         let now = Instant::now();
-        let mut checks = self.checks();
+        let mut checks = self.0.checks.lock();
         checks.retain(|key, _| key.rollout != stored.id || active.contains(key));
 
         for key in active {
@@ -149,7 +150,7 @@ impl CheckRunner {
 
     /// Drops a rollout's results, so that those that stopped it do not apply after a resume.
     pub fn forget(&self, rollout: &str) {
-        self.checks().retain(|key, _| key.rollout != rollout);
+        self.0.checks.lock().retain(|key, _| key.rollout != rollout);
     }
 
     /// The server option that this check needs and that is not set, as a message.
@@ -168,7 +169,7 @@ impl CheckRunner {
     /// The latest results of each wave's external checks and manual approvals.
     pub fn findings(&self, stored: &store::Rollout) -> BTreeMap<(String, u32), Vec<Finding>> {
         let mut findings: BTreeMap<(String, u32), Vec<Finding>> = BTreeMap::new();
-        for (key, state) in self.checks().iter() {
+        for (key, state) in self.0.checks.lock().iter() {
             let Some((answer, started)) =
                 state.answer.as_ref().filter(|_| key.rollout == stored.id)
             else {
@@ -199,7 +200,7 @@ impl CheckRunner {
         }
 
         for key in judged_checks(&stored.id, rollout) {
-            let last = self.last().get(&key).cloned();
+            let last = self.0.last.lock().get(&key).cloned();
             if let Some(answer) = last.or_else(|| recorded_failure(stored, &key)) {
                 let finding = Finding::new(key.check, answer, 0);
                 findings
@@ -219,7 +220,7 @@ impl CheckRunner {
     /// The number of active checks with each result.
     pub fn answers(&self) -> BTreeMap<&'static str, u64> {
         let mut answers = BTreeMap::from(["pass", "fail", "inconclusive", "none"].map(|a| (a, 0)));
-        for state in self.checks().values() {
+        for state in self.0.checks.lock().values() {
             let answer = match &state.answer {
                 None => "none",
                 Some((CheckResult::Pass, _)) => "pass",
@@ -233,29 +234,25 @@ impl CheckRunner {
 
     /// Drops the results of rollouts that have ended.
     pub fn keep(&self, open: &[String]) {
-        self.checks()
+        self.0
+            .checks
+            .lock()
             .retain(|key, _| open.binary_search(&key.rollout).is_ok());
-        self.last()
+        self.0
+            .last
+            .lock()
             .retain(|key, _| open.binary_search(&key.rollout).is_ok());
     }
 
     async fn run(self, key: CheckKey, request: CheckRequest, started: Instant) {
         let answer = self.0.send_with_timeout(&request, &self.0.permits).await;
         // Discard the result if the check was dropped or started again meanwhile.
-        if let Some(state) = self.checks().get_mut(&key)
+        if let Some(state) = self.0.checks.lock().get_mut(&key)
             && state.started == Some(started)
         {
             state.answer = Some((answer.clone(), started));
-            self.last().insert(key, answer);
+            self.0.last.lock().insert(key, answer);
         }
-    }
-
-    fn last(&self) -> MutexGuard<'_, BTreeMap<CheckKey, CheckResult>> {
-        self.0.last.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn checks(&self) -> MutexGuard<'_, BTreeMap<CheckKey, CheckState>> {
-        self.0.checks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

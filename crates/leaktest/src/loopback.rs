@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST};
@@ -14,6 +14,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
 use otelconfig::leak_test::Signal;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -83,16 +84,17 @@ impl Sink {
     }
 
     pub fn look_for(&self, finder: Finder) {
-        lock(&self.state).finder = Some(finder);
+        self.state.lock().finder = Some(finder);
     }
 
     /// Keeps every export from now on, up to [`CAPTURE_BYTES_MAX`].
     pub fn capture(&self) {
-        lock(&self.state).capture = Some(Capture::default());
+        self.state.lock().capture = Some(Capture::default());
     }
 
     pub fn is_full(&self) -> bool {
-        lock(&self.state)
+        self.state
+            .lock()
             .capture
             .as_ref()
             .is_some_and(|it| it.is_full)
@@ -100,7 +102,7 @@ impl Sink {
 
     /// How many pipelines have exported this text.
     pub fn pipelines_with(&self, text: &str) -> usize {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let exports = state.capture.iter().flat_map(|it| &it.exports);
         let with_text =
             exports.filter(|(_, body)| str::from_utf8(body).is_ok_and(|it| it.contains(text)));
@@ -109,19 +111,15 @@ impl Sink {
 
     /// The bodies of the exports, each with its pipeline.
     pub fn take_captured(&self) -> Vec<(u8, Bytes)> {
-        lock(&self.state).capture.take().unwrap_or_default().exports
+        self.state.lock().capture.take().unwrap_or_default().exports
     }
 
     /// What has arrived since the last call, for each of the first `pipelines`.
     pub fn take(&self, pipelines: usize) -> Vec<Arrivals> {
-        let arrivals = std::mem::take(&mut lock(&self.state).arrivals);
+        let arrivals = std::mem::take(&mut self.state.lock().arrivals);
         let of = |at| arrivals.get(&at).copied().unwrap_or_default();
         (0..=u8::MAX).take(pipelines).map(of).collect()
     }
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn serve(listener: TcpListener, state: Arc<Mutex<State>>) {
@@ -144,7 +142,8 @@ async fn receive(
 ) -> Result<Response<Empty<Bytes>>, Infallible> {
     let pipeline = request.uri().path().split('/').nth(1);
     let pipeline = pipeline.and_then(|it| it.parse().ok());
-    let room = lock(&state)
+    let room = state
+        .lock()
         .capture
         .as_ref()
         .map(|it| CAPTURE_BYTES_MAX - it.bytes);
@@ -152,7 +151,7 @@ async fn receive(
         .collect()
         .await;
     let body = body.ok().map(|it| it.to_bytes());
-    let (Some(pipeline), state) = (pipeline, &mut *lock(&state)) else {
+    let (Some(pipeline), state) = (pipeline, &mut *state.lock()) else {
         return Ok(Response::new(Empty::new()));
     };
     if let Some(capture) = &mut state.capture {

@@ -1,9 +1,10 @@
 //! The control group's documents in memory, shared: the state machine writes, everybody else reads.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use state::control;
 use state::ledger::{Archive, Mirror};
 use tokio::sync::watch;
@@ -61,14 +62,12 @@ impl Control {
 
     /// For reading; short, and never over an await.
     pub fn read(&self) -> RwLockReadGuard<'_, Documents> {
-        self.documents
-            .read()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.documents.read()
     }
 
     /// The desired state for the documents that the caller has locked. A node's partitions share it.
     pub fn snapshot(&self, documents: &RwLockReadGuard<'_, Documents>) -> Arc<Snapshot> {
-        let mut built = self.built();
+        let mut built = self.snapshot.lock();
         let outdated = std::mem::take(&mut built.outdated);
         let snapshot = match built.snapshot.take() {
             Some(last) if outdated.is_empty() && last.epoch == documents.epoch() => last,
@@ -83,14 +82,8 @@ impl Control {
         self.change(|documents, _| documents.evict());
     }
 
-    fn built(&self) -> MutexGuard<'_, Built> {
-        self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change(&self, change: impl FnOnce(&mut Documents, &mut Built)) {
-        let documents = self.documents.write();
-        let mut documents = documents.unwrap_or_else(PoisonError::into_inner);
-        change(&mut documents, &mut self.built());
+        change(&mut self.documents.write(), &mut self.snapshot.lock());
     }
 
     /// Wakes on every change.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
+use parking_lot::Mutex;
 use proto::store::{Act, ActRecord, Entry, Outcome, outcome};
 use state::inventory::{Index, IndexMirror};
 use state::layout::Layout;
@@ -85,11 +86,7 @@ impl<M> MemoryLog<M> {
 
     /// The audit log, without its first `skip` events.
     pub fn events(&self, skip: usize) -> Vec<Act> {
-        self.state().events[skip..].to_vec()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State<M>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().events[skip..].to_vec()
     }
 }
 
@@ -110,7 +107,7 @@ impl<M: Mirror> Log for MemoryLog<M> {
     }
 
     fn applied(&self) -> u64 {
-        self.state().applied
+        self.0.lock().applied
     }
 
     fn is_stopped(&self) -> bool {
@@ -122,7 +119,7 @@ impl<M: Mirror> Log for MemoryLog<M> {
     }
 
     fn propose(&self, entry: Entry) -> BoxFuture<'_, Result<u64, ProposeError>> {
-        let state = &mut *self.state();
+        let state = &mut *self.0.lock();
         state.applied += 1;
         let Ok(outcome) = apply(state.applied, entry, state);
         state.mirror.publish();
@@ -142,12 +139,13 @@ impl<M: Mirror> Log for MemoryLog<M> {
     }
 
     fn view(&self) -> Result<View, Fatal> {
-        Ok(View::new(self.state().documents.clone()))
+        Ok(View::new(self.0.lock().documents.clone()))
     }
 
     fn has_done(&self, key: &str) -> Result<bool, Fatal> {
         let kept = self
-            .state()
+            .0
+            .lock()
             .outcomes
             .get(key)
             .and_then(|kept| kept.outcome.clone());
@@ -155,7 +153,7 @@ impl<M: Mirror> Log for MemoryLog<M> {
     }
 
     fn chain_head(&self) -> Result<audit::Head, Fatal> {
-        Ok(self.state().head)
+        Ok(self.0.lock().head)
     }
 }
 

@@ -1,7 +1,8 @@
 //! A bounded cache for the results of a pure function.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::digest::Digest;
 
@@ -32,20 +33,20 @@ impl<T: Clone> Memo<T> {
 
     /// Unlike [`Memo::get_or`], this does not count as a use.
     pub fn get(&self, key: &Digest) -> Option<T> {
-        let known = self.lock();
+        let known = self.generations.lock();
         known.young.get(key).or_else(|| known.old.get(key)).cloned()
     }
 
     /// `compute` runs without the lock, so two threads may both run it.
     pub fn get_or(&self, key: Digest, weight: usize, compute: impl FnOnce() -> T) -> T {
-        let mut known = self.lock();
+        let mut known = self.generations.lock();
         if let Some(value) = known.young.get(&key) {
             return value.clone();
         }
         let old = known.old.remove(&key);
         drop(known);
         let value = old.unwrap_or_else(compute);
-        let mut known = self.lock();
+        let mut known = self.generations.lock();
         if known.young_weight + weight > self.weight_max / 2 {
             known.old = std::mem::take(&mut known.young);
             known.young_weight = 0;
@@ -53,12 +54,6 @@ impl<T: Clone> Memo<T> {
         known.young_weight += weight;
         known.young.insert(key, value.clone());
         value
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Generations<T>> {
-        self.generations
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -72,7 +67,7 @@ mod tests {
         for other in 1..100 {
             assert_eq!(memo.get_or(key(0), 1, || other), 1);
             assert_eq!(memo.get_or(key(other), 1, || other), other);
-            let known = memo.lock();
+            let known = memo.generations.lock();
             assert!(known.young.len() + known.old.len() <= 8);
         }
         assert_eq!([1, 99].map(|it| memo.get(&key(it))), [None, Some(99)]);

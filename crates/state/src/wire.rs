@@ -1,10 +1,11 @@
 //! Serde support for fields with shared or static text: `#[serde(with = "state::wire")]`.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use fleet::drift::DriftKind;
 use fleet::offer::AgentState;
+use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -53,7 +54,7 @@ impl Wire for &'static str {
 
     fn from_wire(owned: String) -> Option<Self> {
         static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = NAMES.lock();
         if !names.contains(owned.as_str())
             && names.len() < NAMES_MAX
             && owned.len() <= NAME_BYTES_MAX

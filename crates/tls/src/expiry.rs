@@ -3,11 +3,11 @@
 //! They are recorded as they are loaded, because a file on disk may hold a replacement that was refused.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{Decode, SliceReader, Tag, Tagged};
+use parking_lot::Mutex;
 use rustls_pki_types::CertificateDer;
 
 /// The flag of a process's own certificate within the cluster.
@@ -27,10 +27,7 @@ pub struct Validity {
 
 /// By the name of the flag that supplies each.
 pub fn in_use() -> BTreeMap<&'static str, Validity> {
-    IN_USE
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .clone()
+    IN_USE.lock().clone()
 }
 
 /// The ends of the certificates that expire soon or have expired, by flag.
@@ -49,7 +46,7 @@ pub fn now_ms() -> u64 {
 }
 
 pub(crate) fn record(flag: &'static str, validity: Option<Validity>) {
-    let mut all = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut all = IN_USE.lock();
     all.remove(flag);
     all.extend(validity.map(|validity| (flag, validity)));
 }

@@ -1,7 +1,6 @@
 //! Where the connection to Muster meets the current Supervisor. Either can be absent.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::Mutex;
 use proto::cancel;
 use proto::opamp::{AgentRemoteConfig, AgentToServer, PackagesAvailable, ServerToAgent};
 use tokio::sync::{Notify, mpsc, watch};
@@ -45,17 +44,9 @@ impl Relay {
         }
     }
 
-    fn session(&self) -> MutexGuard<'_, Session> {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn update(&self, change: impl FnOnce(&mut Session)) {
-        change(&mut self.session());
+        change(&mut self.session.lock());
         self.changed.notify_one();
-    }
-
-    fn held(&self) -> MutexGuard<'_, Option<AgentRemoteConfig>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn begin_swap(&self) {
@@ -64,14 +55,14 @@ impl Relay {
 
     pub fn end_swap(&self) {
         self.update(|session| session.is_swapping = false);
-        let held = self.held().take();
+        let held = self.held.lock().take();
         if let Some(config) = held {
             self.send_config(config);
         }
     }
 
     pub fn send_config(&self, config: AgentRemoteConfig) {
-        let instance_uid = self.session().instance_uid();
+        let instance_uid = self.session.lock().instance_uid();
         self.send_to_supervisor(ServerToAgent {
             instance_uid,
             remote_config: Some(config),
@@ -86,7 +77,7 @@ impl Relay {
     }
 
     pub async fn begun(&self) {
-        while !self.session().has_begun() {
+        while !self.session.lock().has_begun() {
             self.changed.notified().await;
         }
     }
@@ -94,8 +85,8 @@ impl Relay {
     /// `None` once the session is over. Cancelling it loses no message.
     pub async fn for_server(&self) -> Option<AgentToServer> {
         loop {
-            let message = self.session().pop();
-            if message.is_some() || self.session().is_over {
+            let message = self.session.lock().pop();
+            if message.is_some() || self.session.lock().is_over {
                 return message;
             }
             self.changed.notified().await;
@@ -111,11 +102,11 @@ impl Relay {
         if let Some(packages) = reply.packages_available.take() {
             let config = reply.remote_config.take();
             self.offer.send_replace(Some(Offer { packages, config }));
-            *self.held() = None;
+            *self.held.lock() = None;
         } else if reply.remote_config.is_some() {
             self.offer.send_replace(None);
-            if self.session().is_swapping {
-                *self.held() = reply.remote_config.take();
+            if self.session.lock().is_swapping {
+                *self.held.lock() = reply.remote_config.take();
             }
         }
 

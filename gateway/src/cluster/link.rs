@@ -1,7 +1,7 @@
 //! Sends agents' reports, presence and samples to their partitions.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::stream::BoxStream;
@@ -211,8 +211,7 @@ impl Link for Cluster {
     }
 
     fn notices(&self) -> impl Stream<Item = Vec<edge::Notice>> + Send {
-        let receiver = self.notice_receiver.lock();
-        let receiver = receiver.unwrap_or_else(PoisonError::into_inner).take();
+        let receiver = self.notice_receiver.lock().take();
         let stream: BoxStream<'static, _> = match receiver {
             Some(receiver) => tokio_stream::wrappers::ReceiverStream::new(receiver).boxed(),
             None => futures::stream::pending().boxed(),
@@ -274,7 +273,7 @@ impl Cluster {
     /// The established streams, with the IDs of their nodes.
     fn by_node(&self) -> Vec<(u64, Arc<NodeStream>)> {
         let with_id = |stream: &Arc<NodeStream>| Some((stream.node()?, stream.clone()));
-        self.streams().values().filter_map(with_id).collect()
+        self.streams.lock().values().filter_map(with_id).collect()
     }
 
     pub(super) fn established(&self) -> Vec<Arc<NodeStream>> {

@@ -86,7 +86,7 @@ impl Collector for Streams {
 }
 
 fn encode_streams(cluster: &Cluster, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let nodes = by_node(cluster.streams().values().map(|it| it.stats()));
+    let nodes = by_node(cluster.streams.lock().values().map(|it| it.stats()));
     let mut each = |name, help, kind, value: &dyn Fn(&StreamStats) -> Option<f64>| -> fmt::Result {
         let mut to = encoder.encode_descriptor(name, help, None, kind)?;
         for (node, stats) in &nodes {

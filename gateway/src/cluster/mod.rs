@@ -21,11 +21,12 @@ mod trace;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use futures::FutureExt;
+use parking_lot::Mutex;
 use proto::cluster_id::ClusterId;
 use proto::edge;
 use rand::seq::IteratorRandom;
@@ -182,10 +183,6 @@ impl Cluster {
         u32::try_from(unreached.count()).unwrap_or(u32::MAX)
     }
 
-    fn streams(&self) -> MutexGuard<'_, BTreeMap<String, Arc<NodeStream>>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn uptime(&self) -> Duration {
         self.started.elapsed()
     }
@@ -199,7 +196,7 @@ impl Cluster {
         let table = self.table.load();
         let known = table.addresses();
         let known = known.iter().chain(&self.config.nodes);
-        let mut streams = self.streams();
+        let mut streams = self.streams.lock();
         let is_deserted = |address: &String| {
             let was = table.node_at(address);
             was.is_some_and(|node| table.is_gone(node)) && !known.clone().any(|at| at == address)
@@ -230,7 +227,8 @@ impl Cluster {
     /// The established stream to a group's leader.
     fn leader_stream(&self, group: u32) -> Option<Arc<NodeStream>> {
         let leader = self.table.load().leader(group)?;
-        self.streams()
+        self.streams
+            .lock()
             .values()
             .find(|stream| stream.node() == Some(leader))
             .cloned()
@@ -255,10 +253,6 @@ impl Cluster {
         Some(NodeRoute::relayed(&self.config, via, node))
     }
 
-    fn identity(&self) -> MutexGuard<'_, Identity> {
-        self.identity.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Refuses a route through a removed node, whose certificate may still be valid. That comes before any claim to be a
     /// restored cluster, which the removed node could make too.
     fn check_members(&self, route: &NodeRoute, node: u64) -> Result<(), Disconnect> {
@@ -270,7 +264,7 @@ impl Cluster {
     /// Checks that the sender belongs to this gateway's cluster, and follows a restore.
     fn admit(&self, routes: &edge::Routes) -> Result<(), Disconnect> {
         let theirs = ClusterId::of(&routes.cluster_id, routes.incarnation);
-        let mut identity = self.identity();
+        let mut identity = self.identity.lock();
         match identity.judge(format_args!("n{}", routes.node), theirs) {
             Verdict::Ours => Ok(()),
             Verdict::Later => {
@@ -293,7 +287,7 @@ impl Cluster {
     /// The lock keeps concurrent updates from overwriting each other.
     fn update_routes(&self, routes: &edge::Routes) {
         let theirs = ClusterId::of(&routes.cluster_id, routes.incarnation);
-        let identity = self.identity();
+        let identity = self.identity.lock();
         if !identity.accepts(theirs) {
             // Since it was admitted, the cluster was restored.
             return;
@@ -423,7 +417,7 @@ mod tests {
                 ..edge::Routes::default()
             });
             cluster.sync_streams(&stop);
-            cluster.streams().len()
+            cluster.streams.lock().len()
         };
         assert_eq!(lines_after(3, &[]), 1);
         assert_eq!(lines_after(3, &[3]), 0);

@@ -3,10 +3,11 @@
 mod driver;
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use proto::edge::{Ask, Closed, RegionLoad, Report, Samples, Upward, answered, upward};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -89,7 +90,7 @@ impl NodeStream {
 
     /// The node at the other end, while the stream is established.
     pub fn node(&self) -> Option<u64> {
-        let state = self.state();
+        let state = self.state.lock();
         (state.queues.is_some() && state.node != 0).then_some(state.node)
     }
 
@@ -98,7 +99,7 @@ impl NodeStream {
     }
 
     pub(super) fn stats(&self) -> StreamStats {
-        let state = self.state();
+        let state = self.state.lock();
         let (reports_queued, messages_queued) = state.queues.as_ref().map_or((0, 0), |queues| {
             let messages = queued(&queues.others) + queued(&queues.closes);
             (queued(&queues.reports), messages)
@@ -117,7 +118,7 @@ impl NodeStream {
 
     /// Records that the node has replicas of these groups. Returns those that still need this gateway's sessions.
     pub fn introduce(&self, groups: BTreeSet<u32>) -> BTreeSet<u32> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.queues.is_none() {
             return BTreeSet::new();
         }
@@ -130,7 +131,7 @@ impl NodeStream {
 
     /// The node's response to the last `Load`, once.
     pub fn take_region_load(&self) -> Option<RegionLoad> {
-        self.state().region_load.take()
+        self.state.lock().region_load.take()
     }
 
     /// For calls beside the stream.
@@ -143,7 +144,7 @@ impl NodeStream {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         let queues = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let queues = state.queues.clone()?;
             state.pending.insert(id, answer);
             queues
@@ -160,7 +161,7 @@ impl NodeStream {
 
     /// Sends a message that has no response. It is dropped if the stream is down.
     pub async fn tell(&self, what: upward::What) {
-        let queues = self.state().queues.clone();
+        let queues = self.state.lock().queues.clone();
         if let Some(queues) = queues {
             let _closed = queues.others.send(what).await;
         }
@@ -168,26 +169,22 @@ impl NodeStream {
 
     /// Sends samples unless the stream is down or has a backlog. Returns whether they were sent.
     pub fn offer(&self, samples: Samples) -> bool {
-        let stream = (self.state().queues.as_ref()).and_then(|it| it.stream.upgrade());
+        let stream = (self.state.lock().queues.as_ref()).and_then(|it| it.stream.upgrade());
         let stream = stream.filter(|stream| queued(stream) < BACKLOG_FOR_SAMPLES);
         stream.is_some_and(|it| it.try_send(message(upward::What::Samples(samples))).is_ok())
     }
 
     /// Reports that an agent has disconnected. It is dropped if the stream is down.
     pub async fn close(&self, closed: Closed) {
-        let queues = self.state().queues.clone();
+        let queues = self.state.lock().queues.clone();
         if let Some(queues) = queues {
             let _closed = queues.closes.send(closed).await;
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Marks the stream as down, and fails the pending requests.
     fn reset(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.queues = None;
         state.pending.clear();
         state.introduced.clear();
@@ -204,7 +201,7 @@ struct PendingGuard<'a> {
 
 impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
-        self.stream.state().pending.remove(&self.id);
+        self.stream.state.lock().pending.remove(&self.id);
     }
 }
 

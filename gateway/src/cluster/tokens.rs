@@ -1,7 +1,7 @@
 //! Authenticates agents and operators with the token list that the nodes send.
 
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto::credential::{Credential, is_credential};
@@ -86,8 +86,7 @@ impl Cluster {
             let Some(leader) = self.leader_stream(0) else {
                 continue;
             };
-            let denials =
-                std::mem::take(&mut *self.denials.lock().unwrap_or_else(PoisonError::into_inner));
+            let denials = std::mem::take(&mut *self.denials.lock());
             for denials in denials.into_values() {
                 leader.tell(edge::upward::What::Denials(denials)).await;
             }
@@ -148,11 +147,7 @@ impl Access for Tokens {
     }
 
     fn misused(&self, listener: &'static str, peer: std::net::IpAddr, cause: &'static str) {
-        let mut denials = self
-            .cluster
-            .denials
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut denials = self.cluster.denials.lock();
         let first = || edge::Denials {
             listener: listener.to_owned(),
             peer: peer.to_string(),

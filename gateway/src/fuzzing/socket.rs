@@ -2,10 +2,11 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::Stream;
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use proto::edge;
 use proto::uid::Uid;
@@ -72,7 +73,7 @@ pub fn converse(input: &[u8]) {
     );
     runtime().block_on(talk);
     assert_eq!(gauge.get(), 0, "the budget came back");
-    let written = written.lock().unwrap_or_else(PoisonError::into_inner);
+    let written = written.lock();
     check_written(&written);
 }
 
@@ -150,7 +151,7 @@ impl AsyncWrite for Pipe {
         _: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         written.extend_from_slice(buf);
         Poll::Ready(Ok(buf.len()))
     }

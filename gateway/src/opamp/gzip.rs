@@ -4,12 +4,12 @@
 //! block, and the compressed rest is taken from a cache. The result is one ordinary gzip member (RFC 1951 and 1952).
 
 use std::io::Write;
-use std::sync::{PoisonError, RwLock};
 
 use bytes::{BufMut, Bytes};
 use flate2::write::DeflateEncoder;
 use flate2::{Compression, Crc};
 use foldhash::HashMap;
+use parking_lot::RwLock;
 
 /// The tag, length and value of `ServerToAgent.instance_uid`.
 const UID_FIELD_BYTES: usize = 18;
@@ -54,7 +54,7 @@ impl Compressor {
     }
 
     fn blocks(&self, text: &[u8]) -> Option<Bytes> {
-        let cache = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let cache = self.0.read();
         if let Some(blocks) = cache.blocks.get(text) {
             return Some(blocks.clone());
         }
@@ -63,7 +63,7 @@ impl Compressor {
         encoder.write_all(text).ok()?;
         let blocks = Bytes::copy_from_slice(&encoder.finish().ok()?);
 
-        let mut cache = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.0.write();
         let size = text.len() + blocks.len();
         if cache.bytes + size > CACHE_BYTES_MAX {
             *cache = Cache::default();
@@ -116,7 +116,7 @@ mod tests {
                 assert!(member.len() < offer.len() / 10);
             }
         }
-        assert_eq!(compressor.0.read().unwrap().blocks.len(), 2);
+        assert_eq!(compressor.0.read().blocks.len(), 2);
     }
 
     #[test]
@@ -133,7 +133,7 @@ mod tests {
         let compressor = Compressor::default();
         for config in 0..20 {
             compressor.gzip(&offer(1, &vec![config; 1 << 20])).unwrap();
-            let cache = compressor.0.read().unwrap();
+            let cache = compressor.0.read();
             let sizes = cache.blocks.iter().map(|(text, to)| text.len() + to.len());
             assert!(sizes.sum::<usize>() <= CACHE_BYTES_MAX);
         }

@@ -11,13 +11,14 @@ pub mod logs;
 mod scan;
 mod sizes;
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prost::Message;
 use proto::edge::{LogSample, Sample, Samples};
@@ -139,9 +140,7 @@ impl Ingest {
 
     fn is_within_rate(&self, signal: Signal) -> bool {
         let per_second = self.limits.metrics_per_second as f64;
-        let mut rate = self.rates[signal as usize]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut rate = self.rates[signal as usize].lock();
         let now = Instant::now();
         let tokens = (rate.tokens + (now - rate.at).as_secs_f64() * per_second).min(per_second);
         let within = tokens >= 1.0;
@@ -149,12 +148,8 @@ impl Ingest {
         within
     }
 
-    fn queue(&self) -> MutexGuard<'_, Vec<(Instant, Sample)>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn take_due(&self) -> Vec<(Instant, Sample)> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         let has_waited = queue
             .first()
             .is_some_and(|(at, _)| at.elapsed() >= WAIT_MAX);
@@ -163,10 +158,6 @@ impl Ingest {
         } else {
             Vec::new()
         }
-    }
-
-    fn logs(&self) -> MutexGuard<'_, Vec<LogSample>> {
-        self.logs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Decodes a request and queues its samples. Returns the number of unidentified resources, or `None` if there is no room.
@@ -180,7 +171,7 @@ impl Ingest {
         if signal == Signal::Logs {
             let mut decoded = logs::decode(request)?;
             (decoded.samples.iter_mut()).for_each(|it| token.clone_into(&mut it.token));
-            let mut queue = self.logs();
+            let mut queue = self.logs.lock();
             let fits = queue.len() + decoded.samples.len() <= QUEUED_LOGS_MAX;
             return Ok(fits.then(|| {
                 queue.append(&mut decoded.samples);
@@ -204,13 +195,13 @@ impl Ingest {
         let Some(Ok(uid)) = uid else {
             return false;
         };
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         recent.is_frequent(uid, Instant::now())
     }
 
     /// Returns whether all samples fit.
     fn enqueue(&self, samples: Vec<Sample>, token: &str) -> bool {
-        let (now, mut queue) = (Instant::now(), self.queue());
+        let (now, mut queue) = (Instant::now(), self.queue.lock());
         let room = QUEUED_MAX - queue.len();
         let fit = samples.len() <= room;
         queue.extend(samples.into_iter().take(room).map(|mut sample| {
@@ -244,7 +235,7 @@ pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
     loop {
         ticks.tick().await;
         let queued = edge.ingest.take_due();
-        let logs = std::mem::take(&mut *edge.ingest.logs());
+        let logs = std::mem::take(&mut *edge.ingest.logs.lock());
         if queued.is_empty() && logs.is_empty() {
             continue;
         }

@@ -1,9 +1,10 @@
 //! The memory that the bodies of operators' requests may hold in this process, in all and for one caller.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tonic::Status;
 
 use crate::link::Operator;
@@ -26,10 +27,6 @@ struct Held {
     bytes: AtomicUsize,
 }
 
-fn reserved() -> MutexGuard<'static, BTreeMap<String, usize>> {
-    RESERVED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Reservation {
     /// The request's reservation, which starts empty. Keep it until the response, since a handler that waits holds the
     /// decoded message.
@@ -43,7 +40,7 @@ impl Reservation {
 
     /// Grows to `bytes`. A body that is read again in another encoding is charged once.
     pub(super) fn cover(&self, bytes: usize) -> Result<(), Status> {
-        let (held, mut all) = (&self.0, reserved());
+        let (held, mut all) = (&self.0, RESERVED.lock());
         let more = bytes.saturating_sub(held.bytes.load(Ordering::Relaxed));
         if more == 0 {
             return Ok(());
@@ -76,7 +73,7 @@ impl Operator {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        let mut all = reserved();
+        let mut all = RESERVED.lock();
         if let Some(bytes) = all.get_mut(&self.caller) {
             *bytes -= *self.bytes.get_mut();
             all.retain(|_, bytes| *bytes > 0);

@@ -7,11 +7,12 @@ pub mod pushes;
 pub mod table;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use foldhash::fast::RandomState;
+use parking_lot::{Mutex, MutexGuard};
 use proto::edge;
 use proto::uid::Uid;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -100,9 +101,7 @@ impl Sessions {
     /// The shard of an agent.
     pub fn shard(&self, uid: &Uid) -> MutexGuard<'_, Shard> {
         let index = usize::from(uid.as_bytes()[15]) % SHARDS;
-        self.shards[index]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.shards[index].lock()
     }
 
     /// Stores what a leader answered, under the uid that it moved to, if any.
@@ -198,7 +197,7 @@ impl Sessions {
         let mut batch = Vec::new();
         let mut sessions = 0;
         for shard in &self.shards {
-            let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shard = shard.lock();
             let before = batch.len();
             shard.table.presence(now, &mut batch);
             for spoke in &mut batch[before..] {
@@ -221,7 +220,7 @@ impl Sessions {
         let now = self.now();
         let mut all = Vec::new();
         for shard in &self.shards {
-            let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shard = shard.lock();
             // Who asks was out of reach, and may have called them lost.
             shard.vouch();
             let stand = shard.table.all(now).map(|(uid, stands)| edge::Presence {
@@ -236,7 +235,7 @@ impl Sessions {
     /// Is there no conversation?
     pub fn is_empty(&self) -> bool {
         self.shards.iter().all(|shard| {
-            let shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let shard = shard.lock();
             shard.table.is_empty()
         })
     }
@@ -246,7 +245,7 @@ impl Sessions {
         let idle = u64::try_from(self.limits.session_idle.as_millis()).unwrap_or(Millis::MAX);
         let now = self.now();
         for shard in &self.shards {
-            let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shard = shard.lock();
             shard.sweep(now.saturating_sub(idle));
         }
     }

@@ -5,9 +5,10 @@
 //! the leaders, and a wave goes as fast as they respond.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// With this many reports and fetches under way, further fetches wait.
@@ -38,7 +39,7 @@ pub struct Request {
 impl Pushes {
     /// Counts an agent's message. It does not wait.
     pub fn report(self: &Arc<Self>) -> Request {
-        self.state().reports += 1;
+        self.0.lock().reports += 1;
         Request {
             pushes: self.clone(),
             is_fetch: false,
@@ -48,7 +49,7 @@ impl Pushes {
     /// Waits until an offer may be fetched.
     pub async fn fetch(self: &Arc<Self>) -> Option<Request> {
         let (admit, admitted) = oneshot::channel();
-        self.state().waiting.push_back(admit);
+        self.0.lock().waiting.push_back(admit);
         self.admit_waiting();
         admitted.await.ok()
     }
@@ -56,7 +57,7 @@ impl Pushes {
     fn admit_waiting(self: &Arc<Self>) {
         loop {
             // A request locks the state when it is dropped, so it is sent without the lock.
-            let Some(waiter) = self.state().admit_next() else {
+            let Some(waiter) = self.0.lock().admit_next() else {
                 return;
             };
             let _gone = waiter.send(Request {
@@ -64,10 +65,6 @@ impl Pushes {
                 is_fetch: true,
             });
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,7 +95,7 @@ impl State {
 
 impl Drop for Request {
     fn drop(&mut self) {
-        let mut state = self.pushes.state();
+        let mut state = self.pushes.0.lock();
         if self.is_fetch {
             state.fetches -= 1;
         } else {

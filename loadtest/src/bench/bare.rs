@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::convert::Infallible;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use flate2::write::GzEncoder;
@@ -15,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::opamp::{AgentRemoteConfig, ServerCapabilities, ServerToAgent};
 use tokio::net::TcpListener;
@@ -112,7 +113,7 @@ impl Responses {
         let offer = self.gzipped_offer.get()?;
         // The simulated agents encode their uid first: field 1, 16 bytes.
         let uid = *message.strip_prefix(&[0x0a, 16])?.first_chunk()?;
-        let mut offered = self.offered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut offered = self.offered.lock();
         (offered.len() < OFFERED_MAX && offered.insert(uid)).then(|| offer.clone())
     }
 }

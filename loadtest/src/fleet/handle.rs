@@ -1,8 +1,9 @@
 //! One agent of a running fleet, as seen and driven from outside.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::opamp::RemoteConfigStatuses;
 use proto::uid::Uid;
 use tokio::sync::mpsc;
@@ -132,10 +133,7 @@ impl AgentHandle {
     }
 
     pub(super) fn view(&self) -> View {
-        self.view
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.view.lock().clone()
     }
 }
 
@@ -208,23 +206,14 @@ impl AgentHandle {
     }
 
     pub(crate) fn abort(&self) {
-        if let Some(task) = self
-            .task
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_ref()
-        {
+        if let Some(task) = self.task.lock().as_ref() {
             task.abort();
         }
     }
 
     /// Waits for the task's end until `deadline`, then ends it.
     pub(super) async fn ended(&self, deadline: Instant) {
-        let task = self
-            .task
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let task = self.task.lock().take();
         if let Some(mut task) = task
             && tokio::time::timeout_at(deadline, &mut task).await.is_err()
         {

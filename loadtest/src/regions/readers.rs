@@ -1,11 +1,12 @@
 //! The latency of `agents list`, alone and beside watching clients and open consoles.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use muster_loadtest::scenario::Distribution;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::api as v1;
 use serde::Serialize;
@@ -223,7 +224,7 @@ impl Tally {
     }
 
     fn record(&self, name: &'static str, took: Duration) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.entry(name)
             .or_default()
             .times_us
@@ -231,14 +232,14 @@ impl Tally {
     }
 
     fn fail(&self, name: &'static str, error: String) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let latency = all.entry(name).or_default();
         latency.errors += 1;
         latency.last_error = Some(error);
     }
 
     fn finish(&self) -> Latencies {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         for latency in all.values_mut() {
             latency.calls = latency.times_us.count();
             latency.p50_us = latency.times_us.quantile(0.5);

@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 use std::num::NonZeroU16;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 type Connection = Box<super::pooled::Connection>;
@@ -28,19 +28,15 @@ impl Pool {
     /// Waits for the right to one connection, which comes with it if one is idle.
     pub(super) async fn take(&self) -> (SemaphorePermit<'_>, Option<Connection>) {
         let place = self.places.acquire().await.expect("it is never closed");
-        (place, self.idle().pop_front())
+        (place, self.idle.lock().pop_front())
     }
 
     /// Before its place is given up.
     pub(super) fn put_back(&self, connection: Connection) {
-        self.idle().push_back(connection);
+        self.idle.lock().push_back(connection);
     }
 
     pub(crate) fn close_idle(&self) {
-        self.idle().clear();
-    }
-
-    fn idle(&self) -> MutexGuard<'_, VecDeque<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock().clear();
     }
 }

@@ -1,8 +1,9 @@
 //! What membership needs from the node that runs it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use partition::client::Partitions;
 use partition::ledger::Log;
 use proto::cluster::NodeDescription;
@@ -39,14 +40,14 @@ impl Transfers {
     /// Lists the target until the result is dropped.
     pub(crate) fn announce(&self, target: NodeId) -> Arc<NodeId> {
         let announcement = Arc::new(target);
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&announcement));
         announcement
     }
 
     pub fn targets(&self) -> Vec<u64> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         all.iter().filter_map(|it| Some(it.upgrade()?.0)).collect()
     }
 }

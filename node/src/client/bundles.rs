@@ -3,11 +3,12 @@
 //! An RPC costs far more than most queries. A fleet-wide read makes a call for each partition, and many rollouts read at once.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use parking_lot::Mutex;
 use proto::cluster::partition_service_client::PartitionServiceClient;
 use proto::cluster::{BundleRequest, PartitionReply, PartitionRequest};
 use raft::NodeId;
@@ -49,7 +50,7 @@ impl Bundles {
         call: PartitionRequest,
     ) -> Parts {
         let (send, receive) = mpsc::unbounded_channel();
-        let mut outboxes = self.lock();
+        let mut outboxes = self.0.lock();
         let outbox = outboxes.entry(node).or_default();
         if outbox.calls.is_empty() {
             let pause = outbox.sent.map_or(LINGER, |at| {
@@ -71,6 +72,7 @@ impl Bundles {
             sent: Some(Instant::now()),
         };
         let mut waiting = self
+            .0
             .lock()
             .insert(node, next)
             .unwrap_or_default()
@@ -80,10 +82,6 @@ impl Bundles {
             let (calls, callers) = pack(&mut waiting);
             tokio::spawn(send(cluster.clone(), node, calls, callers));
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Outbox>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

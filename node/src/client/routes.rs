@@ -1,9 +1,10 @@
 //! Which node to ask for a partition, learned from the nodes' own descriptions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use proto::cluster::GroupDescription;
 use raft::NodeId;
 use tokio::sync::Notify;
@@ -72,17 +73,13 @@ impl Known {
 }
 
 impl Routes {
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The other node to ask for a partition. None: no replica is reachable.
     pub(crate) async fn find(
         self: &Arc<Self>,
         cluster: &Arc<Cluster>,
         partition: usize,
     ) -> Option<Target> {
-        let best = self.known().best(partition);
+        let best = self.known.lock().best(partition);
         if best.is_some_and(|target| target.leads) {
             return best;
         }
@@ -91,7 +88,7 @@ impl Routes {
         loop {
             let described = self.described.notified();
             {
-                let known = self.known();
+                let known = self.known.lock();
                 let best = known.best(partition);
                 // Other callers keep starting refreshes, so the wait needs an end of its own.
                 if best.is_some_and(|target| target.leads)
@@ -108,7 +105,7 @@ impl Routes {
     fn refresh(self: &Arc<Self>, cluster: &Arc<Cluster>) {
         let others = cluster.channels.addresses().into_keys();
         for node in others.filter(|node| *node != cluster.config.node) {
-            let mut known = self.known();
+            let mut known = self.known.lock();
             let peer = known.peers.entry(node).or_default();
             if peer.is_being_asked || peer.described.is_some_and(|at| at.elapsed() < REFRESH) {
                 continue;
@@ -139,13 +136,13 @@ impl Routes {
             is_being_asked: false,
             described: Some(Instant::now()),
         };
-        self.known().peers.insert(node, peer);
+        self.known.lock().peers.insert(node, peer);
         self.described.notify_waiters();
     }
 
     /// The node is not the one to ask for this partition any more. The next search asks all nodes again.
     pub(crate) fn moved(&self, node: NodeId, partition: usize) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let peer = known.peers.entry(node).or_default();
         if let Some(group) = peer
             .groups
@@ -163,32 +160,33 @@ impl Routes {
 
     /// The node did not respond.
     pub(crate) fn failed(&self, node: NodeId) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let peer = known.peers.entry(node).or_default();
         peer.groups.clear();
         peer.failed = Some(Instant::now());
     }
 
     pub(super) fn is_excluded(&self, partition: usize) -> bool {
-        self.known().excluded.contains(&partition)
+        self.known.lock().excluded.contains(&partition)
     }
 
     pub(super) fn set_excluded(&self, partition: usize, excluded: bool) {
         match excluded {
-            true => self.known().excluded.insert(partition),
-            false => self.known().excluded.remove(&partition),
+            true => self.known.lock().excluded.insert(partition),
+            false => self.known.lock().excluded.remove(&partition),
         };
     }
 
     /// Whether the control leader has lately read a partition of this node over gRPC.
     pub fn is_queried(&self) -> bool {
-        self.known()
+        self.known
+            .lock()
             .queried
             .is_some_and(|at| at.elapsed() < QUERIED)
     }
 
     pub(crate) fn set_queried(&self) {
-        self.known().queried = Some(Instant::now());
+        self.known.lock().queried = Some(Instant::now());
     }
 }
 
@@ -214,7 +212,8 @@ mod tests {
         }
         let best = || {
             routes
-                .known()
+                .known
+                .lock()
                 .best(0)
                 .map(|target| (target.node.0, target.leads))
         };

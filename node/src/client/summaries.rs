@@ -1,15 +1,15 @@
 //! Pushes this node's partition summaries to the other nodes when they change, and repeats them now and then.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use partition::client::SUMMARY_INTERVAL;
 use partition::runtime::Instant;
 use proto::cluster::PartitionSummary;
 use raft::NodeId;
 
 use crate::peers::Cluster;
-use crate::replicas::lock;
 
 #[derive(Default)]
 pub(crate) struct Pusher(Mutex<BTreeMap<NodeId, Push>>);
@@ -35,7 +35,7 @@ impl Pusher {
     pub(super) fn push(self: &Arc<Self>, cluster: &Arc<Cluster>, summaries: &[PartitionSummary]) {
         let (mut nodes, now) = (cluster.channels.addresses(), Instant::now());
         nodes.remove(&cluster.config.node);
-        let mut pushes = lock(&self.0);
+        let mut pushes = self.0.lock();
         pushes.retain(|node, _| nodes.contains_key(node));
         for node in nodes.into_keys() {
             if pushes
@@ -64,7 +64,7 @@ impl Pusher {
         if let Err(status) = cluster.push_summaries(to, summaries).await {
             tracing::debug!(%to, %status, "could not push partition summaries");
         }
-        if let Some(push) = lock(&self.0).get_mut(&to) {
+        if let Some(push) = self.0.lock().get_mut(&to) {
             push.is_in_flight = false;
         }
     }

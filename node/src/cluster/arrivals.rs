@@ -8,11 +8,12 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
 use proto::cluster::{SnapshotName, SnapshotPart};
 use raft::{GroupId, ScratchFile, SnapshotFile, Store};
 use tokio::sync::OwnedMutexGuard;
@@ -118,12 +119,12 @@ impl Arrivals {
 
     async fn visit(&self, group: GroupId) -> Visit {
         let place = {
-            let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut places = self.places.lock();
             Arc::clone(places.entry(group).or_default())
         };
         let ousted = CancellationToken::new();
         {
-            let mut newest = place.newest.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut newest = place.newest.lock();
             std::mem::replace(&mut *newest, ousted.clone()).cancel();
         }
         let kept = Arc::clone(&place.kept).lock_owned().await;

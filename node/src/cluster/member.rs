@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::compare::{found_differing, found_disputed};
 use crate::local::Node;
-use crate::replicas::lock;
 
 #[tonic::async_trait]
 impl Peers for Node {
@@ -75,7 +74,9 @@ impl Peers for Node {
 
     async fn status_of(&self, node: NodeId) -> Option<NodeDescription> {
         let status = self.cluster.as_ref()?.describe(node).await.ok()?;
-        lock(&self.expiring).insert(node, status.expiring_certificates.clone());
+        self.expiring
+            .lock()
+            .insert(node, status.expiring_certificates.clone());
         Some(status)
     }
 

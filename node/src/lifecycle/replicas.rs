@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::watchdog;
 use crate::ledger::Replica;
 use crate::local::Node;
-use crate::replicas::{Running, lock};
+use crate::replicas::Running;
 use crate::store::{StartError, group_of, start_group};
 
 /// How often a node asks the others whether its replicas are still needed.
@@ -31,7 +31,7 @@ impl Node {
         let replicas = &self.replicas;
         let layout = Arc::new(Layout::of(&self.control.read(), replicas.standalone));
         let before = replicas.layout.swap(layout.clone());
-        let requested = std::mem::take(&mut *lock(&replicas.requested));
+        let requested = std::mem::take(&mut *replicas.requested.lock());
         // Consider each partition once, when it first appears. After that, start it only if a peer addresses it.
         let is_due = |at: &usize| !before.partitions().contains(at) || requested.contains(at);
         let missing = layout.live_partitions().filter(is_due);
@@ -109,7 +109,7 @@ impl Node {
             .collect();
         let core = watchdog::raft_core(replica.storage().group().leadership(), stop.clone());
         tasks.spawn(supervise::until("raft-core", stop.clone(), core));
-        lock(&self.replicas.tasks).insert(partition, (stop, tasks));
+        self.replicas.tasks.lock().insert(partition, (stop, tasks));
         self.replicas.running.rcu(|running| {
             let mut running = Running::clone(running);
             running.insert(partition, replica.clone());
@@ -171,7 +171,7 @@ impl Node {
             running.remove(&partition);
             running
         });
-        let tasks = lock(&self.replicas.tasks).remove(&partition);
+        let tasks = self.replicas.tasks.lock().remove(&partition);
         if let Some((stop, mut tasks)) = tasks {
             stop.cancel();
             tasks.shutdown().await;

@@ -13,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 use super::{replicas, watchdog};
 use crate::cluster::{compare, follow_addresses};
 use crate::local::Node;
-use crate::replicas::lock;
 use crate::{denials, idempotency};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -82,7 +81,9 @@ impl Node {
 
     /// The task must run until the node stops.
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        lock(&self.tasks).spawn(supervise::until(name, self.stop.clone(), task));
+        self.tasks
+            .lock()
+            .spawn(supervise::until(name, self.stop.clone(), task));
     }
 
     /// Renews the leases under which this node's partition leaders may offer configs.

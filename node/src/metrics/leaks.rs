@@ -9,7 +9,6 @@ use proto::api::Protection;
 
 use super::Printer;
 use crate::local::Node;
-use crate::replicas::lock;
 
 /// The last hour of one overlay.
 pub(super) struct Overlay {
@@ -23,7 +22,7 @@ pub(super) struct Overlay {
 const RECENT_MS: u64 = 300_000;
 
 pub(super) fn totals(node: &Node) -> Vec<Overlay> {
-    let scan = lock(&node.leak_scan).clone();
+    let scan = node.leak_scan.lock().clone();
     let of = |leaks: &Leaks| {
         let recent = leaks
             .verdict

@@ -15,7 +15,6 @@ use super::Error;
 use super::event::{Event, one_line};
 use super::outbox::{self, Webhook};
 use crate::local::Node;
-use crate::replicas::lock;
 
 const SOURCE: &str = "incidents";
 const EXAMPLES_MAX: usize = 3;
@@ -27,7 +26,7 @@ type Found = (String, Incident);
 
 /// Reads the latest scan of the last hour.
 pub(super) async fn announce(node: &Node, webhooks: &[Webhook]) -> Result<(), Error> {
-    let scan = lock(&node.leak_scan).clone();
+    let scan = node.leak_scan.lock().clone();
     let mut found = Vec::new();
     for leaks in scan.iter().flat_map(|it| &it.overlays) {
         let incidents = leaks.verdict.incidents.iter();

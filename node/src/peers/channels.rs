@@ -3,9 +3,10 @@
 //! Snapshots and queries each use a separate connection, so that they never delay Raft heartbeats.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use raft::NodeId;
 use tonic::transport::{Channel, Endpoint};
 
@@ -42,13 +43,9 @@ impl Channels {
         }
     }
 
-    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets a node's address. An invalid address is logged and ignored.
     pub fn set(&self, node: NodeId, address: &str) {
-        let mut nodes = self.nodes();
+        let mut nodes = self.nodes.lock();
         if nodes
             .get(&node)
             .is_some_and(|known| known.address == address)
@@ -89,12 +86,12 @@ impl Channels {
     /// Opens a dedicated connection for relaying another process's stream, which may be long-lived and must not delay
     /// heartbeats.
     pub fn dedicated(&self, node: NodeId) -> Option<Channel> {
-        let address = self.nodes().get(&node)?.address.clone();
+        let address = self.nodes.lock().get(&node)?.address.clone();
         self.channel(node, &address)
     }
 
     fn current(&self, id: NodeId, take: impl Fn(&Peer) -> Channel) -> Option<Channel> {
-        let mut nodes = self.nodes();
+        let mut nodes = self.nodes.lock();
         let node = nodes.get_mut(&id)?;
         if Instant::now() >= node.expires
             && let Some(peer) = self.connect(id, &node.address)
@@ -105,7 +102,7 @@ impl Channels {
     }
 
     pub fn addresses(&self) -> BTreeMap<NodeId, String> {
-        let nodes = self.nodes();
+        let nodes = self.nodes.lock();
         let address = |(id, node): (&NodeId, &Peer)| (*id, node.address.clone());
         nodes.iter().map(address).collect()
     }
@@ -153,7 +150,7 @@ mod tests {
         let _first = connects().await.unwrap().unwrap();
         call().await;
         assert!(connects().await.is_err(), "the connection is reused");
-        channels.nodes().get_mut(&NodeId(2)).unwrap().expires = Instant::now();
+        channels.nodes.lock().get_mut(&NodeId(2)).unwrap().expires = Instant::now();
         call().await;
         let _second = connects().await.unwrap().unwrap();
         call().await;

@@ -11,10 +11,11 @@ mod remote;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ::raft::NodeId;
+use parking_lot::Mutex;
 use partition::control::Documents;
 use proto::cluster::Caller;
 use proto::cluster_id::ClusterId;
@@ -146,7 +147,7 @@ const LOGGED_NODES_MAX: usize = 64;
 
 impl LogOnce {
     pub(crate) fn is_new(&self, node: u64, message: &str) -> bool {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         if logged.get(&node).is_some_and(|last| last == message)
             || (logged.len() >= LOGGED_NODES_MAX && !logged.contains_key(&node))
         {

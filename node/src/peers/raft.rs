@@ -2,10 +2,11 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use proto::cluster::peer_client::PeerClient;
 use proto::cluster::{ArrivedRequest, RaftMessage, SnapshotName, SnapshotPart};
 use raft::{GroupId, NodeId, PeerError, Peers, SnapshotFile};
@@ -48,7 +49,7 @@ impl Default for RateLimiter {
 impl RateLimiter {
     /// Reserves the next slot, and returns the time at which that part may be sent.
     fn reserve(&self, now: Instant) -> Instant {
-        let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.0.lock();
         let slot = now.max(*free);
         *free = slot + Duration::from_micros(PART_BYTES as u64 * 1_000_000 / BYTES_PER_SECOND);
         slot

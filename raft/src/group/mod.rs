@@ -80,7 +80,7 @@ struct Running<M: StateMachine> {
     tasks: Vec<tokio::task::AbortHandle>,
     /// See [`Worker::shelf`].
     shelf: Weak<Shelf>,
-    generation: Arc<std::sync::RwLock<u32>>,
+    generation: Arc<parking_lot::RwLock<u32>>,
     /// The last position of an earlier replica on this node that was erased.
     erased_at: Option<LogId>,
     /// A handle of a stopped group must not unregister the group that was started after it.
@@ -227,9 +227,7 @@ impl<M: StateMachine> Group<M> {
             generation,
             ..
         } = &*self.shared;
-        let generation = generation
-            .read()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let generation = generation.read();
         let key = [
             &crate::store::keys::space(*group, *generation)[..],
             &[table],

@@ -8,7 +8,9 @@ mod reader;
 mod storage;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 pub(crate) use storage::LogStore;
 
@@ -120,16 +122,13 @@ impl Log {
         let mut tail = self.lock();
         while tail.is_unwritten(index) {
             self.stop.check()?;
-            tail = self
-                .progress
-                .wait(tail)
-                .unwrap_or_else(PoisonError::into_inner);
+            self.progress.wait(&mut tail);
         }
         Ok(())
     }
 
     fn lock(&self) -> MutexGuard<'_, Tail> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tail.lock()
     }
 }
 

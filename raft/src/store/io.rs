@@ -5,9 +5,10 @@
 //! answered in that order, after the fsync; while one fsync runs the next batch gathers.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::storage::IOFlushed;
+use parking_lot::{Condvar, Mutex};
 use rocksdb::WriteBatch;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -103,7 +104,7 @@ impl Queue {
 
     /// Queues work of about `bytes`, with the permits reserved for it.
     pub(crate) fn push(&self, work: Work, bytes: usize, permits: u32) -> Result<(), Fatal> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         if waiting.closed {
             return Err(closed());
         }
@@ -114,22 +115,19 @@ impl Queue {
 
     /// No more work is taken; what is queued is still done.
     pub(crate) fn close(&self) {
-        self.lock().closed = true;
+        self.waiting.lock().closed = true;
         self.room.close();
         self.ready.notify_all();
     }
 
     /// The next batch, in order; `None` when closed and empty. Also the permits to give back.
     fn take(&self, ops_max: usize, bytes_max: usize) -> Option<(Vec<Work>, u32)> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         while waiting.work.is_empty() {
             if waiting.closed {
                 return None;
             }
-            waiting = self
-                .ready
-                .wait(waiting)
-                .unwrap_or_else(PoisonError::into_inner);
+            self.ready.wait(&mut waiting);
         }
         let (mut taken, mut total, mut permits) = (Vec::new(), 0, 0);
         while taken.len() < ops_max && (taken.is_empty() || total < bytes_max) {
@@ -141,10 +139,6 @@ impl Queue {
             taken.push(work);
         }
         Some((taken, permits))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

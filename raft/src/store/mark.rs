@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use prost::Message;
 
 use super::io::Work;
@@ -100,12 +100,12 @@ impl Marks {
     }
 
     pub(crate) fn groups(&self) -> BTreeMap<GroupId, Durable> {
-        self.lock().groups.clone()
+        self.state.lock().groups.clone()
     }
 
     /// Notes appends and votes that were just synced.
     pub(crate) fn flushed(&self, work: &[Work]) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for one in work {
             match one {
                 Work::Append {
@@ -128,7 +128,7 @@ impl Marks {
 
     /// Notes commits and truncations.
     pub(crate) fn committed(&self, work: &[Work]) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for one in work {
             match one {
                 Work::Committed { group, id } => {
@@ -155,11 +155,9 @@ impl Marks {
         loop {
             #[cfg(debug_assertions)]
             supervise::planted::panic_in("raft-mark");
-            let state = self.lock();
-            let (mut state, _) = self
-                .wake
-                .wait_timeout_while(state, interval, |state| !state.closed)
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.lock();
+            self.wake
+                .wait_while_for(&mut state, |state| !state.closed, interval);
             let closed = state.closed;
             let is_due = std::mem::take(&mut state.dirty) || stop.syncs.are_slow();
             drop(state);
@@ -178,31 +176,27 @@ impl Marks {
 
     /// Writes down at once what a leader says that this node had flushed, and the data lacks: it does not open again.
     pub(crate) fn promised(&self, group: GroupId, entry: LogId) -> std::io::Result<()> {
-        self.lock().groups.entry(group).or_default().last = Some(entry);
+        self.state.lock().groups.entry(group).or_default().last = Some(entry);
         self.write()
     }
 
     /// Withdraws the promise of a group's log before that is erased. Its vote stays.
     pub(crate) fn forget_log(&self, group: GroupId) -> std::io::Result<()> {
-        if let Some(durable) = self.lock().groups.get_mut(&group) {
+        if let Some(durable) = self.state.lock().groups.get_mut(&group) {
             *durable = Durable::new(None, durable.vote);
         }
         self.write()
     }
 
     fn write(&self) -> std::io::Result<()> {
-        let path = self.path.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes = encode(&self.lock().groups);
+        let path = self.path.lock();
+        let bytes = encode(&self.state.lock().groups);
         replace(&path, &bytes)
     }
 
     pub(crate) fn close(&self) {
-        self.lock().closed = true;
+        self.state.lock().closed = true;
         self.wake.notify_all();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -17,9 +17,11 @@ mod syncs;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 pub(crate) use db::{Cursor, Db};
 pub use erase::Holding;
@@ -257,22 +259,16 @@ impl Shared {
 
     /// Notes that a group runs; false if it already does.
     pub(crate) fn enter(&self, group: GroupId) -> bool {
-        self.running
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(group)
+        self.running.lock().insert(group)
     }
 
     pub(crate) fn leave(&self, group: GroupId) {
-        self.running
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&group);
+        self.running.lock().remove(&group);
     }
 
     fn close(&self) {
         self.queue.close();
-        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut threads = self.threads.lock();
         for thread in threads.drain(..) {
             // The I/O thread is first in the list: the mark is written after its last fsync.
             let _ = thread.join();

@@ -1,8 +1,10 @@
 //! How long fsyncs of the log take, and whether the disk is fit for a leader.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Followers take a leader for gone after a few seconds. One of whose log a single fsync takes so long answers too late for
 /// whatever waits for it.
@@ -72,9 +74,9 @@ impl Syncs {
     /// Runs one, and says how long it took.
     pub(crate) fn run<T>(&self, sync: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        self.under_way().push(began);
+        self.under_way.lock().push(began);
         let result = sync();
-        let mut under_way = self.under_way();
+        let mut under_way = self.under_way.lock();
         if let Some(at) = under_way.iter().position(|one| *one == began) {
             under_way.swap_remove(at);
         }
@@ -84,17 +86,11 @@ impl Syncs {
     }
 
     fn hang_at(&self, now: Instant) -> bool {
-        let under_way = self.under_way();
+        let under_way = self.under_way.lock();
         let mut ages = under_way
             .iter()
             .map(|began| now.saturating_duration_since(*began));
         ages.any(|age| age >= HANGS)
-    }
-
-    fn under_way(&self) -> MutexGuard<'_, Vec<Instant>> {
-        self.under_way
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn were_slow_at(&self, now: Duration) -> bool {

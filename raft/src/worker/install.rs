@@ -3,7 +3,7 @@
 //! Invariants: the new state is written under a generation nobody reads; one synced write makes
 //! it the state; before it the old state stands whole, after it the new one does.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use rocksdb::WriteBatch;
 
@@ -37,10 +37,7 @@ impl<M: StateMachine> Core<M> {
         };
         self.write(&next, source)?;
         self.flip(&next)?;
-        *self
-            .generation
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = generation;
+        *self.generation.write() = generation;
         let old = std::mem::replace(&mut self.applied, next);
         self.shelf.adopt(&draft, contents)?;
         remove_in_background(Arc::clone(&self.store), self.group, old.generation);
@@ -149,7 +146,7 @@ mod tests {
 
     use super::*;
     use crate::log::{self, Log};
-    use crate::worker::{GroupSnapshot, Limits, Worker, lock};
+    use crate::worker::{GroupSnapshot, Limits, Worker};
     use crate::{Batch, Store, StoreConfig, View};
 
     struct Nothing;
@@ -270,8 +267,8 @@ mod tests {
         );
         drop(target);
         let reopened = worker(&store, 7);
-        assert_eq!(lock(&reopened.core).applied.generation, 1);
-        assert_eq!(lock(&reopened.core).shelf.current().unwrap().0, sent.meta);
+        assert_eq!(reopened.core.lock().applied.generation, 1);
+        assert_eq!(reopened.core.lock().shelf.current().unwrap().0, sent.meta);
         assert_eq!(names(&store, 7, 0), Vec::<String>::new());
         assert_eq!(names(&store, 8, 0), ["\u{1}other group"]);
     }

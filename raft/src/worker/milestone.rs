@@ -2,8 +2,8 @@
 //! nor after.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::{Fatal, View};
@@ -33,7 +33,7 @@ impl Milestone {
     /// Hears once the entry of this index has been applied and none after it.
     pub(crate) fn set(&self, index: u64) -> oneshot::Receiver<Result<View, Fatal>> {
         let (seen, hear) = oneshot::channel();
-        let mut place = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut place = self.seen.lock();
         *place = Some(seen);
         self.index.store(index, Ordering::Release);
         hear
@@ -49,7 +49,7 @@ impl Milestone {
         if index < self.index.load(Ordering::Acquire) {
             return;
         }
-        let mut place = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut place = self.seen.lock();
         let wanted = self.index.swap(NOWHERE, Ordering::AcqRel);
         if let Some(seen) = place.take()
             && wanted == index

@@ -11,10 +11,11 @@ mod milestone;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
+use parking_lot::{Mutex, RwLock};
 
 pub(crate) use milestone::Milestone;
 
@@ -91,11 +92,11 @@ impl<M: StateMachine> Worker<M> {
 
     /// Lives as long as anything can still apply entries or build a snapshot.
     pub(crate) fn shelf(&self) -> Weak<Shelf> {
-        Arc::downgrade(&lock(&self.core).shelf)
+        Arc::downgrade(&self.core.lock().shelf)
     }
 
     pub(crate) fn generation(&self) -> Arc<RwLock<u32>> {
-        Arc::clone(&lock(&self.core).generation)
+        Arc::clone(&self.core.lock().generation)
     }
 
     /// Runs where blocking is allowed. A panic there stops the node: the machine may be half way.
@@ -104,11 +105,11 @@ impl<M: StateMachine> Worker<M> {
         run: impl FnOnce(&mut Core<M>) -> Result<T, Fatal> + Send + 'static,
     ) -> io::Result<T> {
         let core = Arc::clone(&self.core);
-        let done = tokio::task::spawn_blocking(move || run(&mut lock(&core))).await;
+        let done = tokio::task::spawn_blocking(move || run(&mut core.lock())).await;
         match done {
             Ok(result) => Ok(result?),
             Err(error) => {
-                let stop = Arc::clone(&lock(&self.core).store.stop);
+                let stop = Arc::clone(&self.core.lock().store.stop);
                 Err(stop.stop(Fatal::because("run the machine", error)).into())
             }
         }
@@ -122,10 +123,6 @@ impl<M: StateMachine> Core<M> {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 // === impl RaftStateMachine ===
 
 impl<M: StateMachine> RaftStateMachine<TypeConfig> for Worker<M> {
@@ -133,7 +130,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for Worker<M> {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        let core = lock(&self.core);
+        let core = self.core.lock();
         Ok((core.applied.last, core.applied.members.clone()))
     }
 
@@ -164,7 +161,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for Worker<M> {
                     responder.send(Answer(answer));
                 }
                 self.milestone.applied(last, || {
-                    let core = lock(&self.core);
+                    let core = self.core.lock();
                     View::new(Arc::clone(&core.store.db), core.group)
                 });
             }
@@ -173,7 +170,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for Worker<M> {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let core = lock(&self.core);
+        let core = self.core.lock();
         self.backlog.store(0, Ordering::Relaxed);
         Builder {
             view: Some(View::new(Arc::clone(&core.store.db), core.group)),
@@ -194,7 +191,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for Worker<M> {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<GroupSnapshot>> {
-        let current = lock(&self.core).shelf.current();
+        let current = self.core.lock().shelf.current();
         Ok(current.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }

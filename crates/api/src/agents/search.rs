@@ -1,9 +1,10 @@
 //! Narrows a selection of agents by their effective configs.
 
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 use otelconfig::search::{Search, Topology};
+use parking_lot::{Mutex, MutexGuard};
 use partition::Partition;
 use partition::client::configs;
 use proto::api;
@@ -145,7 +146,7 @@ fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Optio
 }
 
 fn cache() -> MutexGuard<'static, Cache> {
-    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
+    CACHE.lock()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use partition::control::Documents;
 use partition::ledger::now_ms;
 use proto::{api, store};
 
-use crate::view_cache::{Source, View, lock};
+use crate::view_cache::{Source, View};
 use crate::{Api, heavy};
 
 /// A view is shared for this long, and for longer with each open rollout.
@@ -125,7 +125,7 @@ impl Api {
     /// Builds those that are wanted in one round trip, and drops those from before `since_ms`.
     fn build_views(&self, since_ms: u64) {
         let (wanted, batch) = (
-            std::mem::take(&mut *lock(&self.views.wanted)),
+            std::mem::take(&mut *self.views.wanted.lock()),
             Batch::default(),
         );
         let asked = Vec::from_iter(
@@ -133,7 +133,10 @@ impl Api {
                 .values()
                 .map(|(stored, _)| self.figures(&batch, stored, false)),
         );
-        lock(&self.views.by_id).retain(|_, it| it.built_ms >= since_ms);
+        self.views
+            .by_id
+            .lock()
+            .retain(|_, it| it.built_ms >= since_ms);
         for ((id, (stored, versions)), figures) in wanted.iter().zip(asked) {
             let mut counted_ms = now_ms();
             let shown = self.with_unreadable(stored, || {
@@ -144,7 +147,7 @@ impl Api {
                     .fold(counted_ms, |oldest, it| oldest.min(it.at_ms));
                 self.describe(stored, figures)
             });
-            lock(&self.views.by_id).insert(
+            self.views.by_id.lock().insert(
                 id.clone(),
                 Arc::new(View {
                     versions: *versions,

@@ -6,10 +6,11 @@ mod token;
 
 use std::cell::Cell;
 use std::pin::pin;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use parking_lot::RwLock;
 use proto::api::admin_service_client::AdminServiceClient;
 use proto::api::agent_service_client::AgentServiceClient;
 use proto::api::authoring_service_client::AuthoringServiceClient;
@@ -286,13 +287,11 @@ impl Credentials {
     }
 
     fn authorization(&self) -> Bearer {
-        let current = self.authorization.read();
-        current.unwrap_or_else(PoisonError::into_inner).clone()
+        self.authorization.read().clone()
     }
 
     fn set(&self, token: Bearer) {
-        let current = self.authorization.write();
-        *current.unwrap_or_else(PoisonError::into_inner) = token;
+        *self.authorization.write() = token;
     }
 
     fn sign_in(&self, session: &Session) {

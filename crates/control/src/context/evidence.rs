@@ -1,8 +1,9 @@
 //! The latest evidence of open rollouts' gates. `rollout::evidence` measures it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use partition::ledger::now_ms;
 use proto::api;
 use proto::store::SampledAgent;
@@ -33,12 +34,12 @@ pub struct EvidenceCache(Arc<Mutex<BTreeMap<String, WaveMeasurements>>>);
 
 impl EvidenceCache {
     pub(crate) fn measurements(&self, rollout: &str) -> WaveMeasurements {
-        self.lock().get(rollout).cloned().unwrap_or_default()
+        self.0.lock().get(rollout).cloned().unwrap_or_default()
     }
 
     /// The results of [`EvidenceCache::measurements`] alone.
     pub(crate) fn latest(&self, rollout: &str) -> BTreeMap<WaveKey, api::WaveEvidence> {
-        let all = self.lock();
+        let all = self.0.lock();
         let waves = all.get(rollout).into_iter().flatten();
         waves
             .map(|(key, it)| (key.clone(), it.shown.clone()))
@@ -46,12 +47,12 @@ impl EvidenceCache {
     }
 
     pub(crate) fn insert(&self, rollout: &str, waves: WaveMeasurements) {
-        self.lock().insert(rollout.to_owned(), waves);
+        self.0.lock().insert(rollout.to_owned(), waves);
     }
 
     /// Makes the next pass measure this rollout again, and wait for samples as if it had just begun.
     pub(crate) fn measure_again(&self, rollout: &str) {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         for wave in all.entry(rollout.to_owned()).or_default().values_mut() {
             wave.at_ms = 0;
             wave.watched_ms = now_ms();
@@ -60,15 +61,11 @@ impl EvidenceCache {
 
     /// Drops what the last pass found.
     pub(crate) fn forget(&self, rollout: &str) {
-        self.lock().remove(rollout);
+        self.0.lock().remove(rollout);
     }
 
     /// Forgets all other rollouts. `open` is sorted.
     pub(crate) fn keep(&self, open: &[String]) {
-        self.lock().retain(|id, _| open.binary_search(id).is_ok());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, WaveMeasurements>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().retain(|id, _| open.binary_search(id).is_ok());
     }
 }

@@ -1,11 +1,12 @@
 //! What open rollouts wait for, kept in memory for the API and for metrics.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use fleet::account::Lost;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Observed;
+use parking_lot::{Mutex, MutexGuard};
 use proto::store;
 use state::partition::allocation::Load;
 
@@ -73,7 +74,12 @@ impl RolloutPhase {
 impl StatusCache {
     /// Empty if the rollout is not open, or has just taken a step.
     pub fn of(&self, rollout: &str) -> Vec<Located<Waiting>> {
-        let mut all = self.waiting().get(rollout).cloned().unwrap_or_default();
+        let mut all = self
+            .waiting
+            .lock()
+            .get(rollout)
+            .cloned()
+            .unwrap_or_default();
         let quotas = self.quotas();
         for Located { role, reason, .. } in &mut all {
             if let Waiting::Converging { .. } = reason
@@ -87,13 +93,13 @@ impl StatusCache {
 
     /// The result of the last division of quotas.
     pub fn quotas(&self) -> MutexGuard<'_, QuotaStatus> {
-        self.quotas.lock().unwrap_or_else(PoisonError::into_inner)
+        self.quotas.lock()
     }
 
     /// The number of rollouts for each kind of wait.
     pub fn kinds(&self) -> BTreeMap<&'static str, u64> {
         let mut kinds = BTreeMap::new();
-        for waiting in self.waiting().values() {
+        for waiting in self.waiting.lock().values() {
             let names = waiting.iter().map(|it| tally::waiting_name(&it.reason));
             for name in names.collect::<BTreeSet<_>>() {
                 *kinds.entry(name).or_default() += 1;
@@ -108,40 +114,29 @@ impl StatusCache {
     }
 
     pub(crate) fn write(&self, rollout: &str, waiting: Vec<Located<Waiting>>) {
-        self.waiting().insert(rollout.to_owned(), waiting);
-    }
-
-    fn waiting(&self) -> MutexGuard<'_, HashMap<String, Vec<Located<Waiting>>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock().insert(rollout.to_owned(), waiting);
     }
 
     /// What departures meant for this rollout's gates in the last pass, so that the API shows the controller's verdicts.
     pub fn churn(&self, rollout: &str) -> ChurnFindings {
-        self.churn_findings()
-            .get(rollout)
-            .cloned()
-            .unwrap_or_default()
+        self.churn.lock().get(rollout).cloned().unwrap_or_default()
     }
 
     pub(crate) fn write_churn(&self, rollout: &str, findings: ChurnFindings) {
-        self.churn_findings().insert(rollout.to_owned(), findings);
-    }
-
-    fn churn_findings(&self) -> MutexGuard<'_, HashMap<String, ChurnFindings>> {
-        self.churn.lock().unwrap_or_else(PoisonError::into_inner)
+        self.churn.lock().insert(rollout.to_owned(), findings);
     }
 
     pub(crate) fn last_pass(&self) -> MutexGuard<'_, HashMap<String, Arc<RolloutCounts>>> {
-        self.last_pass
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.last_pass.lock()
     }
 
     /// Forgets the rollouts that have ended. `open` is sorted.
     pub(crate) fn keep(&self, open: &[String]) {
-        self.churn_findings()
+        self.churn
+            .lock()
             .retain(|id, _| open.binary_search(id).is_ok());
-        self.waiting()
+        self.waiting
+            .lock()
             .retain(|rollout, _| open.binary_search(rollout).is_ok());
         self.last_pass()
             .retain(|id, _| open.binary_search(id).is_ok());

@@ -1,11 +1,12 @@
 //! The controller's metrics. No decision depends on them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use fleet::reasons::Waiting;
 use fleet::rollout::{Step, Verdict};
+use parking_lot::Mutex;
 use proto::api::WaitingKind;
 
 /// Written by the controller after each pass, and read when metrics are collected.
@@ -44,7 +45,7 @@ pub struct Gates {
 
 impl ControllerMetrics {
     pub fn counts(&self) -> Counts {
-        self.state().clone()
+        self.counts.lock().clone()
     }
 
     /// Calls `observer` with the duration of each reconcile pass. Only the first observer is kept.
@@ -56,7 +57,7 @@ impl ControllerMetrics {
         if let Some(observer) = self.observer.get() {
             observer(took);
         }
-        let mut counts = self.state();
+        let mut counts = self.counts.lock();
         counts.passes += 1;
         counts.pass_time += took;
         counts.gates = gates;
@@ -67,22 +68,18 @@ impl ControllerMetrics {
 
     /// Call it while this node does not lead.
     pub(crate) fn clear_gates(&self) {
-        self.state().gates = Gates::default();
+        self.counts.lock().gates = Gates::default();
     }
 
     pub(crate) fn record_steps(&self, steps: &[&'static str]) {
-        let mut counts = self.state();
+        let mut counts = self.counts.lock();
         for step in steps {
             *counts.steps.entry(*step).or_default() += 1;
         }
     }
 
     pub(crate) fn record_error(&self) {
-        self.state().failed += 1;
-    }
-
-    fn state(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock().failed += 1;
     }
 }
 

@@ -1,9 +1,10 @@
 //! What the jobs of different families must not do at the same time.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use partition::ledger::ProposeError;
 use partition::runtime::Instant;
 use prost::Message;
@@ -61,7 +62,7 @@ impl JobTurns {
     /// Claims the listed agents that a rollout's family does not own. `None` if another rollout has held one of them since the
     /// listing `began`, so that the list may not have seen that rollout.
     pub(crate) fn claim(&self, agents: BTreeSet<Uid>, began: Instant) -> Option<AgentClaim> {
-        let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claims = self.claims.lock();
         claims.retain(|(held, released)| {
             !held.is_empty() && released.get().is_none_or(|at| at.elapsed() < CLAIMS_KEPT)
         });

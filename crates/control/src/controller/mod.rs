@@ -38,13 +38,14 @@ mod tokens;
 pub mod verbs;
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use partition::control::Doc;
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use partition::quota::Limits;
@@ -127,7 +128,7 @@ impl Controller {
                 tracing::warn!(error = %chain(&error), "could not end an expired pin; retrying");
             }
             self.forget_ended();
-            let gates = lock(&self.roster).gates();
+            let gates = self.roster.lock().gates();
             let (unread, worked) = if self.is_idle() {
                 *self.cx.waiting.quotas() = status::QuotaStatus::default();
                 (self.cx.sync_unsummarized().await, Duration::ZERO)
@@ -150,7 +151,7 @@ impl Controller {
         let mut pause = PASS_INTERVAL;
         while stop.run_until_cancelled(sleep(pause)).await.is_some() {
             let (began, term) = (Instant::now(), self.term.load(Ordering::Relaxed));
-            let is_due = term != 0 && lock(&self.roster).choose_quick(&self.cx.control.read());
+            let is_due = term != 0 && self.roster.lock().choose_quick(&self.cx.control.read());
             let mut worked = Duration::ZERO;
             if is_due && self.leading_term().await == Some(term) {
                 let unread = self.cx.sync_all().await;
@@ -175,10 +176,10 @@ impl Controller {
     /// The next leader rebuilds the state from the documents, even if it is this node again.
     async fn step_down(&self) {
         self.term.store(0, Ordering::Relaxed);
-        while lock(&self.roster).is_busy() {
+        while self.roster.lock().is_busy() {
             sleep(PASS_INTERVAL / 10).await;
         }
-        *lock(&self.roster) = Roster::default();
+        *self.roster.lock() = Roster::default();
         *self.cx.waiting.quotas() = status::QuotaStatus::default();
         self.cx.waiting.last_pass().clear();
         self.cx.evidence.keep(&[]);
@@ -194,7 +195,7 @@ impl Controller {
     /// Observes the rollouts of a pass, and starts their jobs. The `unread` partitions could not be synced.
     async fn start_jobs(&self, jobs: &Jobs, pass: Pass, unread: Vec<String>) {
         let unavailable = regions::of_partitions(&self.cx, &unread);
-        let taken = lock(&self.roster).take(&self.cx.control.read(), pass);
+        let taken = self.roster.lock().take(&self.cx.control.read(), pass);
         let open = Vec::from_iter(
             taken
                 .into_iter()
@@ -217,15 +218,11 @@ impl Controller {
                 .open()
                 .map(|it| it.value.id.clone()),
         );
-        lock(&self.roster).keep(&open);
+        self.roster.lock().keep(&open);
         self.cx.waiting.keep(&open);
         self.cx.check_runner.keep(&open);
         self.cx.evidence.keep(&open);
     }
-}
-
-fn lock(roster: &Mutex<Roster>) -> MutexGuard<'_, Roster> {
-    roster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn run_jobs(queue: UnboundedReceiver<Job>, roster: Arc<Mutex<Roster>>) -> BoxFuture<'static, ()> {
@@ -233,7 +230,7 @@ fn run_jobs(queue: UnboundedReceiver<Job>, roster: Arc<Mutex<Roster>>) -> BoxFut
         .map(|job| beside(Box::pin(job.run())))
         .buffer_unordered(usize::MAX);
     Box::pin(finished.for_each(move |job| {
-        job.into_iter().for_each(|it| lock(&roster).finish(it));
+        job.into_iter().for_each(|it| roster.lock().finish(it));
         std::future::ready(())
     }))
 }

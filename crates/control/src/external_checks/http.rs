@@ -1,6 +1,6 @@
 //! An HTTP client with bounded responses. It ignores redirects and proxy variables, so only the named host is contacted.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ::http::{Request, StatusCode};
 use bytes::Bytes;
@@ -9,6 +9,7 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client as Hyper;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use parking_lot::Mutex;
 
 use super::credentials::{Credentials, tls_config};
 use partition::chain;
@@ -45,7 +46,7 @@ impl Http {
 
     fn client(&self) -> Result<Client, String> {
         let fingerprint = self.credentials.tls_fingerprint()?;
-        let mut cached = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.client.lock();
         if let Some((_, client)) = cached.as_ref().filter(|(known, _)| *known == fingerprint) {
             return Ok(client.clone());
         }

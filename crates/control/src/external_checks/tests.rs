@@ -178,7 +178,7 @@ async fn a_check_runs_once_per_interval_and_only_for_the_current_wave() {
     let running = rollout(State::Running, 2, &[query(), Check::Converged]);
     run_checks(&runner, &running, 1, 1).await;
     let started = |runner: &CheckRunner| {
-        let checks = runner.checks();
+        let checks = runner.0.checks.lock();
         checks
             .iter()
             .map(|(key, state)| (key.wave, state.started))
@@ -220,7 +220,13 @@ async fn the_result_of_an_outdated_request_is_dropped() {
     let (first, second) = (Instant::now(), Instant::now() + Duration::from_secs(1));
     runner.clone().run(key.clone(), request(), first).await;
     assert!(runner.findings(&stored()).is_empty());
-    runner.checks().entry(key.clone()).or_default().started = Some(second);
+    runner
+        .0
+        .checks
+        .lock()
+        .entry(key.clone())
+        .or_default()
+        .started = Some(second);
     runner.clone().run(key.clone(), request(), first).await;
     assert!(runner.findings(&stored()).is_empty());
     runner.clone().run(key, request(), second).await;

@@ -2,7 +2,9 @@
 //! cannot evict those of others.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// A tenth of the previews that are kept.
 const PREVIEWS_MAX: usize = 100;
@@ -30,7 +32,7 @@ impl PreviewQuota {
     }
 
     fn add(&self, id: &str, members: usize) -> Vec<String> {
-        let mut own = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut own = self.0.lock();
         let mut total = members;
         let fitting = own.iter().rev().take(PREVIEWS_MAX - 1).take_while(|older| {
             total += older.1;

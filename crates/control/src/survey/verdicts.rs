@@ -2,10 +2,11 @@
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use otelconfig::gaps::{Demand, Verdict};
 use otelconfig::value::Value;
+use parking_lot::{Mutex, MutexGuard};
 use partition::Partition;
 use partition::client::configs;
 use primitives::digest::Digest;
@@ -191,5 +192,5 @@ fn size(verdict: &Verdict) -> usize {
 }
 
 fn cache() -> MutexGuard<'static, Cache> {
-    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
+    CACHE.lock()
 }

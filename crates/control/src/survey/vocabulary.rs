@@ -1,10 +1,11 @@
 //! The names that configs can use: component types from the agents' builds, and settings from their effective configs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use otelconfig::model::{Kind, type_of};
 use otelconfig::value::Value;
+use parking_lot::Mutex;
 use partition::Partition;
 use partition::client::Query;
 use primitives::selector::Selector;
@@ -240,20 +241,16 @@ impl Query for ListSettings {
 }
 
 fn cached(partition: &Partition, key: Arc<str>, example: Uid) -> Option<Arc<Settings>> {
-    if let Some(found) = cache().0.get(&key) {
+    if let Some(found) = CACHE.lock().0.get(&key) {
         return Some(found.clone());
     }
     let config = partition::client::configs::parsed(partition, &key, example)?.config?;
     let settings = Arc::new(Settings::of(&config));
-    let mut cache = cache();
+    let mut cache = CACHE.lock();
     if cache.1 >= CACHED_SETTINGS_MAX {
         *cache = Cache::default();
     }
     cache.1 += settings.count + 1;
     cache.0.insert(key, settings.clone());
     Some(settings)
-}
-
-fn cache() -> MutexGuard<'static, Cache> {
-    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
 }

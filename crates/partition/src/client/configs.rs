@@ -1,9 +1,10 @@
 //! Parsed effective configs, for searches, compliance, previews and the editor.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use otelconfig::value::Value;
+use parking_lot::Mutex;
 use proto::store::{self, EffectiveFile};
 use proto::uid::Uid;
 use state::inventory::effective_key;
@@ -34,7 +35,7 @@ pub struct Parsed {
 ///
 /// Hold no lock, since this can parse a config.
 pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Parsed> {
-    if let Some(cached) = cache().0.get(key) {
+    if let Some(cached) = CACHE.lock().0.get(key) {
         return Some(cached.clone());
     }
     let (_, agent) = GetRecord(example).run(partition).ok()??;
@@ -47,7 +48,7 @@ pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Par
 /// As [`parsed`], for a caller that has the agent's record.
 pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<Parsed> {
     let key: Arc<str> = effective_key(agent).into();
-    if let Some(cached) = cache().0.get(&key) {
+    if let Some(cached) = CACHE.lock().0.get(&key) {
         return Some(cached.clone());
     }
 
@@ -63,15 +64,11 @@ pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<P
         return None;
     }
 
-    let (configs, bytes) = &mut *cache();
+    let (configs, bytes) = &mut *CACHE.lock();
     if *bytes + parsed.bytes > BYTES_MAX {
         (*configs, *bytes) = Default::default();
     }
     *bytes += parsed.bytes;
     configs.insert(key, parsed.clone());
     Some(parsed)
-}
-
-fn cache() -> MutexGuard<'static, (BTreeMap<Arc<str>, Parsed>, u64)> {
-    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -40,7 +40,7 @@ impl Query for Failed {
 }
 
 /// Counts members by role and wave. Replies with the counts and whether all are current. Local
-/// replicas share the pace.
+/// replicas share the pace, behind a standard lock because serde can send that.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub struct Observe(pub store::Rollout, pub Mutex<Pace>);
 

@@ -4,9 +4,9 @@
 //! partition is asked.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::cluster::PartitionSummary;
 
 use super::{PartitionClient, Partitions};
@@ -27,7 +27,7 @@ pub(super) struct Summaries(Mutex<Received>);
 impl Summaries {
     fn insert(&self, summary: PartitionSummary, now: Instant) {
         let partition = summary.partition as usize;
-        let mut received = self.received();
+        let mut received = self.0.lock();
         // A deposed leader can still push for a moment.
         let known = received.get(&partition);
         if known.is_none_or(|(known, _)| known.term <= summary.term) {
@@ -36,13 +36,9 @@ impl Summaries {
     }
 
     fn get(&self, partition: usize, now: Instant) -> Option<PartitionSummary> {
-        let received = self.received();
+        let received = self.0.lock();
         let (summary, arrived) = received.get(&partition)?;
         (now.duration_since(*arrived) < SUMMARY_LIFE).then(|| summary.clone())
-    }
-
-    fn received(&self) -> MutexGuard<'_, Received> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,8 +1,9 @@
 //! One lock for each agent, so that its reports are evaluated in order and never wait for another agent's commit.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use proto::uid::Uid;
 use tokio::sync::OwnedMutexGuard;
 
@@ -28,7 +29,7 @@ impl AgentLocks {
     /// Waiters get the lock in the order of their calls.
     pub(super) async fn lock(&self, uid: Uid) -> AgentGuard<'_> {
         let mutex = {
-            let mut entries = self.entries();
+            let mut entries = self.0.lock();
             let entry = entries.entry(uid).or_default();
             entry.users += 1;
             entry.mutex.clone()
@@ -42,16 +43,12 @@ impl AgentLocks {
         guard.held = Some(mutex.lock_owned().await);
         guard
     }
-
-    fn entries(&self) -> MutexGuard<'_, HashMap<Uid, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for AgentGuard<'_> {
     fn drop(&mut self) {
         self.held = None;
-        let mut entries = self.locks.entries();
+        let mut entries = self.locks.0.lock();
         let is_unused = entries.get_mut(&self.uid).is_some_and(|entry| {
             entry.users -= 1;
             entry.users == 0
@@ -88,7 +85,7 @@ mod tests {
         assert!(third.as_mut().now_or_never().is_none());
         drop(second);
         assert!(third.now_or_never().is_some());
-        assert!(locks.entries().is_empty());
+        assert!(locks.0.lock().is_empty());
     }
 
     #[test]
@@ -98,8 +95,8 @@ mod tests {
         let mut waiter = Box::pin(locks.lock(uid(1)));
         assert!(waiter.as_mut().now_or_never().is_none());
         drop(holder);
-        assert_eq!(locks.entries().len(), 1);
+        assert_eq!(locks.0.lock().len(), 1);
         drop(waiter);
-        assert!(locks.entries().is_empty());
+        assert!(locks.0.lock().is_empty());
     }
 }

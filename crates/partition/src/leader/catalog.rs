@@ -1,10 +1,10 @@
 //! Keeps the partition's catalog current for queries.
 
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 
 use fleet::desired_state::SnapshotRole;
 use fleet::reasons::DeliveryFilter;
+use parking_lot::MutexGuard;
 use proto::uid::Uid;
 use state::Rising;
 use state::catalog::Catalog;
@@ -51,7 +51,7 @@ impl Partition {
     ) -> Concerned {
         let snapshot = self.snapshot();
         Concerned((snapshot.families.len() >= MANY_FAMILIES).then(|| {
-            let mut catalog = self.locked_catalog();
+            let mut catalog = self.catalog.lock();
             // Owners and attributes do not depend on the desired state, and following that would cost a scan.
             let snapshot = catalog.snapshot().unwrap_or(snapshot);
             catalog.refresh_rows(&self.index, &snapshot, now_ms());
@@ -79,7 +79,7 @@ impl Partition {
     /// Catches up ahead of queries on a node that answers them, and frees the memory on any other.
     pub fn maintain_catalog(&self, answers_queries: bool) {
         if !answers_queries {
-            *self.locked_catalog() = Catalog::default();
+            *self.catalog.lock() = Catalog::default();
             return;
         }
         let catalog = self.refreshed();
@@ -92,13 +92,14 @@ impl Partition {
             let uids = catalog.uids().to_vec();
             drop(catalog);
             let overdue = self.not_seen_recently(&uids);
-            self.locked_catalog()
+            self.catalog
+                .lock()
                 .set_presence(overdue, self.monotonic_ms());
         }
     }
 
     fn refreshed(&self) -> MutexGuard<'_, Catalog> {
-        let mut catalog = self.locked_catalog();
+        let mut catalog = self.catalog.lock();
         catalog.refresh(&self.index, &self.snapshot(), now_ms());
         catalog
     }
@@ -114,9 +115,5 @@ impl Partition {
             overdue.extend(late.map(|(uid, (_, open))| (*uid, open)));
         }
         overdue
-    }
-
-    fn locked_catalog(&self) -> MutexGuard<'_, Catalog> {
-        self.catalog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,7 +1,7 @@
 //! What agents' configs say about their exporters and receivers. Each config is parsed once. Hold no lock when calling these.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use fleet::desired_state::Desired;
 use fleet::queues::Exporters;
@@ -10,6 +10,7 @@ use fleet::usage::ends::Ends;
 use fleet::usage::wiring::Wiring;
 use otelconfig::restart::abandoned_queues;
 use otelconfig::value::Value;
+use parking_lot::MutexGuard;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::store;
@@ -182,10 +183,7 @@ impl Partition {
     }
 
     fn exporters_cache(&self) -> MutexGuard<'_, Cache> {
-        let mut cache = self
-            .exporters
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.exporters.lock();
         let sizes = [
             cache.configs.len(),
             cache.abandoned.len(),

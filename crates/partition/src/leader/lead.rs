@@ -95,10 +95,7 @@ impl Partition {
     /// Loads the control group's newest desired state, and notifies the gateways of agents that now have pending work.
     pub fn sync_desired_state(&self) {
         let (before, snapshot, same_policy) = {
-            let _guard = self
-                .snapshot_update
-                .lock()
-                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            let _guard = self.snapshot_update.lock();
             let before = self.snapshot();
             // Load the limits before the snapshot that needs them, so that none of its offers escapes them.
             let limits = quota::Limits::of(&self.control.read());

@@ -47,13 +47,14 @@ mod usage;
 mod writer;
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use fleet::desired_state::Snapshot;
 use fleet::offer::open_for_ms;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::edge::{Notice, notice};
 use proto::uid::Uid;
 use state::inheritance::Predecessors;
@@ -348,9 +349,7 @@ impl Partition {
     }
 
     fn member_caches(&self) -> MutexGuard<'_, HashMap<String, MemberCache>> {
-        self.member_caches
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.member_caches.lock()
     }
 
     /// The agents among `uids` that were not seen for [`Partition::silent_after_ms`]. Input and output are sorted.
@@ -369,7 +368,7 @@ impl Partition {
     // readers, so nesting them in different orders deadlocks all three.
 
     fn core(&self) -> MutexGuard<'_, Core> {
-        self.core.lock().unwrap_or_else(PoisonError::into_inner)
+        self.core.lock()
     }
 
     fn monotonic_ms(&self) -> u64 {

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 
+use parking_lot::MutexGuard;
 use proto::edge::notice;
 pub use state::partition::counting::{Count, Counted, StaleCount};
 use state::partition::counting::{Counting, PendingCount};
@@ -122,11 +122,11 @@ impl Partition {
 
     /// Held during a count. If two counts overlapped, both could miss an offer that was stored between their starts.
     fn counting(&self) -> MutexGuard<'_, Counting> {
-        self.counting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counting.lock()
     }
 
     pub(super) fn waiting(&self) -> MutexGuard<'_, Option<PendingCount>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Drops quotas that were not renewed in time, because another controller may have taken over.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use fleet::usage::account::Loss;
 use fleet::usage::episodes::{Episode, Fault};
@@ -108,10 +108,7 @@ impl Troubled {
 impl Partition {
     /// The agents that have or had trouble sending to what may be another collector. Hold no lock, since this can parse configs.
     pub fn troubled_routes(&self) -> Arc<Routes> {
-        let mut cache = self
-            .troubled_routes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.troubled_routes.lock();
         if now_ms().abs_diff(cache.0) >= CACHED_MS {
             let mut routes = Routes::new();
             let agents = Vec::from_iter(self.usages().troubled.agents.keys().copied());

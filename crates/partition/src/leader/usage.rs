@@ -6,7 +6,7 @@
 //! is freed an hour after the last export.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use fleet::flows::Cohort;
 use fleet::reasons::DeliveryFilter;
@@ -17,6 +17,7 @@ use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
 use fleet::usage::status::{self, Setup, State, Trouble};
 use otelconfig::sensitive::branch::{MASKED, UNREADABLE};
+use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use proto::edge::{ComponentSample, CountSample, LoggedError, Sample, notice};
 use proto::store::Link;
 use proto::uid::Uid;
@@ -195,7 +196,7 @@ impl Partition {
 
     /// For reading many agents. Take no other lock while holding it.
     pub fn usages(&self) -> RwLockReadGuard<'_, Usages> {
-        self.usages.read().unwrap_or_else(PoisonError::into_inner)
+        self.usages.read()
     }
 
     /// When this process began to collect usage.
@@ -204,7 +205,7 @@ impl Partition {
     }
 
     pub(super) fn usages_mut(&self) -> RwLockWriteGuard<'_, Usages> {
-        self.usages.write().unwrap_or_else(PoisonError::into_inner)
+        self.usages.write()
     }
 
     /// Records samples, each with whether its token is still valid.

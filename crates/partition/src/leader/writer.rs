@@ -6,10 +6,11 @@
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
 use proto::store::Entry;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -115,11 +116,7 @@ impl Partition {
     /// A partition has one writer, so a second call returns at once.
     pub async fn run_writer(self: Arc<Self>, stop: CancellationToken) {
         let receiver = &self.writer.receiver;
-        let Some(queue) = receiver
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
-        else {
+        let Some(queue) = receiver.lock().take() else {
             return;
         };
         let (partition, stop) = (&*self, &stop);

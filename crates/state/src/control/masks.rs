@@ -1,12 +1,13 @@
 //! The secret values of stored revisions, for hiding them in rendered configs and in what agents report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
 use otelconfig::sensitive::{Finder, keys};
 use otelconfig::value::Value;
 use otelconfig::variables::{Mask, Secrets};
+use parking_lot::Mutex;
 use proto::store;
 
 use super::{Documents, overlays, variables};
@@ -36,7 +37,7 @@ struct Masks {
 }
 
 fn masks(revision: &store::Revision) -> Arc<Masks> {
-    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let cache = || CACHE.lock();
     let hash = revision.hash.as_slice();
     if let Some(masks) = cache().get(hash) {
         return masks.clone();
@@ -137,7 +138,7 @@ pub fn sensitive_patterns(
 /// Compiles the regexes, unless they are those of the last call.
 pub fn finder(regexes: BTreeSet<String>) -> Arc<Finder> {
     static LAST: Mutex<Option<(BTreeSet<String>, Arc<Finder>)>> = Mutex::new(None);
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last = LAST.lock();
     last.take_if(|(known, _)| *known != regexes);
     let (_, finder) = last.get_or_insert_with(|| {
         let finder = Arc::new(Finder::new(&regexes));

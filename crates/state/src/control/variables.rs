@@ -3,7 +3,7 @@
 //! Every node renders for itself, and delivery hashes cover the result. So the rendered bytes are a stored format.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use fleet::desired_state::Rows;
 use otelconfig::family::{ConfigMap, delivery_hash};
@@ -11,6 +11,7 @@ use otelconfig::value::{Segment, Value};
 use otelconfig::variables::{
     Reference, UnknownRow, Values, Variables, may_refer, references, substitute,
 };
+use parking_lot::Mutex;
 use primitives::digest::Digest;
 use proto::store;
 
@@ -85,7 +86,7 @@ pub fn rendered(revision: &store::Revision, role: &store::Role) -> Option<Arc<Re
     };
     let key = (hash, role.name.clone());
     // Held while rendering, because all partitions of a node ask for a new revision at once.
-    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut cache = CACHE.lock();
     if let Some(cached) = cache.get(&key) {
         return cached.clone();
     }

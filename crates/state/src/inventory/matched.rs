@@ -5,9 +5,9 @@
 //! as a whole. An answer has a bit for each role.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use fleet::desired_state::SnapshotRole;
+use parking_lot::Mutex;
 use primitives::selector::Selector;
 
 use super::Row;
@@ -43,7 +43,7 @@ impl<'r> Question<'r> {
     /// About these roles.
     pub fn of(roles: &'r [SnapshotRole]) -> Self {
         let number = (roles.len() <= ROLES_MAX).then(|| {
-            let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = KNOWN.lock();
             known.number(roles)
         });
         Question {

@@ -19,9 +19,10 @@ mod watched;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::iter::Peekable;
-use std::sync::{Arc, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use otelconfig::components::Available;
+use parking_lot::{RwLock, RwLockReadGuard};
 use prost::Message;
 use proto::store::{self, MemberChunk};
 use proto::uid::Uid;
@@ -129,18 +130,13 @@ impl Member {
 impl Index {
     /// For reading; short, and never over an await.
     pub fn read(&self) -> RwLockReadGuard<'_, Columns> {
-        self.0
-            .read()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.0.read()
     }
 
     /// What stands in the component list of this hash was read; nothing: it cannot be read, and stays unknown. Whoever has
     /// looked at its agents looks again.
     pub fn tell(&self, hash: &[u8], available: Available) {
-        let mut columns = self
-            .0
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut columns = self.0.write();
         if columns.unread.remove(hash).is_none() {
             return;
         }
@@ -172,11 +168,7 @@ impl Mirror for IndexMirror {
 
     fn reset(&mut self) {
         self.staged.clear();
-        let mut columns = self
-            .index
-            .0
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut columns = self.index.0.write();
         *columns = Columns {
             moment: columns.moment + 1,
             changes: columns.changes.restarted(),
@@ -234,11 +226,7 @@ impl Mirror for IndexMirror {
         if self.staged.is_empty() {
             return;
         }
-        let mut columns = self
-            .index
-            .0
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut columns = self.index.0.write();
         columns.moment += 1;
         let (before, changes) = (columns.rows.len(), self.staged.len());
         let mut staged = std::mem::take(&mut self.staged).into_iter().peekable();

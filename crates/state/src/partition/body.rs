@@ -3,8 +3,9 @@
 //! A config's body has numbered placeholders for the values that its agent's record keeps: see [`super::effective`].
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use primitives::digest::Digest;
 use prost::Message;
 use proto::opamp::AgentToServer;
@@ -68,7 +69,7 @@ impl BodyCache {
         kept: impl IntoIterator<Item = Digest>,
         cache_entries: &[(Digest, Redacted)],
     ) {
-        let mut bodies = self.lock();
+        let mut bodies = self.bodies.lock();
         if bodies.stored.len().max(bodies.redacted.len()) >= CACHE_ENTRIES_MAX {
             *bodies = Bodies::default();
         }
@@ -83,20 +84,16 @@ impl BodyCache {
     }
 
     pub(super) fn is_stored(&self, address: &Digest) -> bool {
-        self.lock().stored.contains(address)
+        self.bodies.lock().stored.contains(address)
     }
 
     pub(super) fn redacted(&self, reported: &Digest) -> Option<Redacted> {
-        let bodies = self.lock();
+        let bodies = self.bodies.lock();
         let redacted = bodies.redacted.get(reported)?;
         bodies
             .stored
             .contains(&redacted.address)
             .then(|| redacted.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Bodies> {
-        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,11 +5,11 @@
 //! the controller has counted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fleet::budget::needs_quota;
 use fleet::desired_state::{Desired, Reason};
+use parking_lot::Mutex;
 use primitives::selector::Facts;
 use proto::store::RoleProgress;
 
@@ -170,14 +170,10 @@ impl Limits {
 }
 
 impl QuotaTracker {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A new label discards all keys, since the domains change. A new wave resets its rollout's quotas, since it may
     /// allow fewer offers. Returns whether either happened.
     pub fn set_limits(&self, limits: Limits) -> bool {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let other_domains = state.limits.label != limits.label;
         if other_domains {
             state.by_key.clear();
@@ -195,7 +191,7 @@ impl QuotaTracker {
     }
 
     pub fn limits(&self) -> Limits {
-        self.state().limits.clone()
+        self.0.lock().limits.clone()
     }
 
     /// Reserves quota for one offer.
@@ -205,7 +201,7 @@ impl QuotaTracker {
         facts: &(impl Facts + ?Sized),
         unhealthy: bool,
     ) -> QuotaDecision {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let Some(key) = state.limits.key(desired, facts, unhealthy) else {
             return QuotaDecision::Unlimited;
         };
@@ -219,7 +215,7 @@ impl QuotaTracker {
 
     /// Ends a reservation with the outcome of its proposal.
     pub fn settle(&self, key: &QuotaKey, outcome: Outcome) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.unknowns += u64::from(outcome == Outcome::Unknown);
         if let Some(usage) = state.by_key.get_mut(key) {
             usage.proposed = usage.proposed.saturating_sub(1);
@@ -234,7 +230,7 @@ impl QuotaTracker {
     /// A token for [`QuotaTracker::resolve`], if offers with an unknown outcome hold quota. A count alone cannot release
     /// them, since they may be committed after it.
     pub fn unknown(&self) -> Option<u64> {
-        let state = self.state();
+        let state = self.0.lock();
         let some = state.by_key.values().any(|usage| usage.unknown > 0);
         some.then_some(state.unknowns)
     }
@@ -242,7 +238,7 @@ impl QuotaTracker {
     /// Call after committing an entry that was proposed after `unknowns` was read. Any of those offers that was stored
     /// precedes it in the log, so the next count sees it. Does nothing if more outcomes have become unknown since.
     pub fn resolve(&self, unknowns: u64) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if state.unknowns == unknowns {
             for usage in state.by_key.values_mut() {
                 usage.since += std::mem::take(&mut usage.unknown);
@@ -252,7 +248,7 @@ impl QuotaTracker {
 
     /// Call on becoming leader, when all earlier proposals are settled. Also does a [`QuotaTracker::hold`].
     pub fn begin(&self) {
-        for usage in self.state().by_key.values_mut() {
+        for usage in self.0.lock().by_key.values_mut() {
             usage.unknown = 0;
         }
         self.hold();
@@ -260,14 +256,14 @@ impl QuotaTracker {
 
     /// Call before scanning the rows for offers in flight.
     pub fn begin_count(&self) {
-        for usage in self.state().by_key.values_mut() {
+        for usage in self.0.lock().by_key.values_mut() {
             usage.before += std::mem::take(&mut usage.since);
         }
     }
 
     /// Takes the result of the scan. Any offer that it missed was stored after it began, or is still being proposed.
     pub fn end_count(&self, in_flight: &BTreeMap<QuotaKey, u64>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         for key in in_flight.keys() {
             state.by_key.entry(key.clone()).or_default();
         }
@@ -279,7 +275,7 @@ impl QuotaTracker {
 
     /// Withdraws all quotas, and returns the upper bound of offers in flight for each key.
     pub fn hold(&self) -> BTreeMap<QuotaKey, u64> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state
             .by_key
             .retain(|_, usage| usage.bound() > 0 || usage.quota > 0);
@@ -294,12 +290,12 @@ impl QuotaTracker {
 
     /// The upper bound of offers in flight, over all keys.
     pub fn in_flight(&self) -> u64 {
-        self.state().by_key.values().map(Usage::bound).sum()
+        self.0.lock().by_key.values().map(Usage::bound).sum()
     }
 
     /// Sets new quotas, which include offers already in flight. Returns the current use of each.
     pub fn open(&self, quotas: &BTreeMap<QuotaKey, u64>) -> BTreeMap<QuotaKey, u64> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let open = |(key, quota): (&QuotaKey, &u64)| {
             let usage = state.by_key.entry(key.clone()).or_default();
             usage.quota = *quota;

@@ -151,7 +151,7 @@ impl NodeStream {
     ) -> Result<(), Disconnect> {
         match message {
             downward::What::Answers(batch) => {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 for response in batch.answers {
                     let caller = state.pending.remove(&response.id);
                     if let Some((caller, result)) = caller.zip(response.result) {
@@ -167,7 +167,7 @@ impl NodeStream {
             }
             downward::What::Routes(routes) => self.handle_routes(cluster, routes, queues),
             downward::What::Tokens(tokens) => cluster.update_tokens(&tokens),
-            downward::What::RegionLoad(load) => self.state().region_load = Some(load),
+            downward::What::RegionLoad(load) => self.state.lock().region_load = Some(load),
         }
         Ok(())
     }
@@ -177,7 +177,7 @@ impl NodeStream {
             // The node predates regions, and has named the partitions of another one.
             routes.groups.retain(|route| route.group == 0);
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let not_hosted = routes.groups.iter().filter(|it| it.members.is_empty());
         state.not_hosted = not_hosted.map(|route| route.group).collect();
         state.node = routes.node;
@@ -194,7 +194,7 @@ impl NodeStream {
 }
 
 fn hello(cluster: &Cluster) -> upward::What {
-    let id = cluster.identity().ours();
+    let id = cluster.identity.lock().ours();
     upward::What::Hello(Hello {
         gateway: cluster.config.name.clone(),
         cluster: cluster.config.cluster.clone(),

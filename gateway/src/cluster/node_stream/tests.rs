@@ -73,7 +73,7 @@ async fn a_full_queue_of_disconnects_delays_no_other_node() {
     stuck.close(Closed::default()).await;
     let streams = [("a", stuck), ("b", well), ("c", without_replica)];
     let streams = streams.map(|(address, stream)| (address.to_owned(), stream));
-    cluster.streams().extend(streams);
+    cluster.streams.lock().extend(streams);
     cluster.update_routes(&Routes {
         groups: vec![proto::edge::Route {
             group: 1,

@@ -228,14 +228,14 @@ impl Peer for Receiver {
         let mut parts = request.into_inner();
         let mut first = next(&mut parts).await?.unwrap_or_default();
         let announced = first.announced.take().unwrap();
-        self.offsets.lock().unwrap().push(first.offset);
+        self.offsets.lock().push(first.offset);
         if self.stuck.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
         let arrivals = self.arrivals.clone();
         let work = tokio::spawn(async move { arrivals.receive(GROUP, first, parts).await });
         let file = work.await.unwrap()?;
-        self.received.lock().unwrap().push(content(&file));
+        self.received.lock().push(content(&file));
         Ok(Response::new(RaftAnswer {
             message: announced.message,
         }))
@@ -405,7 +405,7 @@ impl Scene {
         self.line.cut_after.store(CUT_AFTER, Ordering::SeqCst);
         assert!(self.send().await.is_err(), "the line was cut");
         assert_eq!(self.line.cut_after.load(Ordering::SeqCst), 0);
-        assert_eq!(*self.offsets.lock().unwrap(), [0]);
+        assert_eq!(*self.offsets.lock(), [0]);
         self.line.passed.store(0, Ordering::SeqCst);
         // The first call may find the connection that broke.
         let mut tries = 0;
@@ -421,9 +421,9 @@ impl Scene {
             }
         };
         assert_eq!(answer, "announced");
-        let received = self.received.lock().unwrap();
+        let received = self.received.lock();
         assert!(received.len() == 1 && received[0] == self.sent, "the same");
-        let offset = *self.offsets.lock().unwrap().last().unwrap();
+        let offset = *self.offsets.lock().last().unwrap();
         (offset, self.line.passed.load(Ordering::SeqCst))
     }
 }

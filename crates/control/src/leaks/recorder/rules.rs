@@ -1,7 +1,7 @@
 //! What one overlay expects of each agent, as far as the recorder needs it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use fleet::desired_state::Epoch;
 use fleet::protection::{AgentVerdict, Protection};
@@ -10,6 +10,7 @@ use otelconfig::gaps::Demand;
 use otelconfig::overlay::{Overlay, qualified};
 use otelconfig::sensitive::gap::Gap;
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use parking_lot::Mutex;
 use partition::control::{Control, Documents};
 use primitives::digest::Digest;
 use proto::store::{LeakRow, LeakRowKind};
@@ -31,7 +32,7 @@ pub struct SharedRules(Arc<Mutex<Option<(Epoch, u64, All)>>>);
 impl SharedRules {
     /// At least as new as `epoch`.
     pub(super) fn get(&self, control: &Control, (epoch, day): (Epoch, u64)) -> All {
-        let mut newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.0.lock();
         newest.take_if(|it| it.0 < epoch || it.1 != day);
         let (.., all) = newest.get_or_insert_with(|| {
             let documents = control.read().clone();

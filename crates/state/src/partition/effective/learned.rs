@@ -3,8 +3,7 @@
 //! With many families or combinations of add-ons, one partition sees too few agents of each to learn from them alone.
 //! Nothing here says that a body is stored: only a partition's own cache does.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::{Mutex, MutexGuard};
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use proto::store::{Match, Write};
@@ -36,7 +35,7 @@ impl Default for Learned {
 impl Learned {
     pub(super) fn templates(&self, origin: &Origin) -> MutexGuard<'_, Templates> {
         let shard = &self.shards[usize::from(origin.kind.as_bytes()[0]) % SHARDS];
-        shard.lock().unwrap_or_else(PoisonError::into_inner)
+        shard.lock()
     }
 
     /// The body of the reports that fill a template alike, and the write that stores it.

@@ -237,7 +237,7 @@ fn agents_with_ever_new_shapes_neither_evict_a_proven_template_nor_exceed_the_bo
             &(pod(7).replace("grpc", &format!("key{round}")) + &lines),
         );
         for shard in &store.cache.learned.shards {
-            assert!(shard.lock().unwrap().bytes() <= templates::BYTES_MAX);
+            assert!(shard.lock().bytes() <= templates::BYTES_MAX);
         }
     }
     assert!(!store.report(9, &pod(9)).was_parsed);
