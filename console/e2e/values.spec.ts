@@ -19,8 +19,9 @@ const FILES: [string | Buffer, [string, string] | string][] = [
   ['cluster,name,endpoint,Owner team\neu,x,-1,pay\n', ['eu', '-1']],
   ['```csv\n,cluster,Endpoint\n0,eu,"a,b"\n```\n', ['eu', 'a,b']],
   [Buffer.from('\uFEFFcluster\tendpoint\r\nzürich\t007\r\n', 'utf16le'), ['zürich', '007']],
-  [Buffer.from('sep=;\r\ncluster;endpoint\r\nköln;0,5\r\n', 'latin1'), ['köln', '0,5']],
+  ['sep=;\r\ncluster;endpoint\r\nköln;0,5\r\n', ['köln', '0,5']],
   ['cluster,endpoint\neu,“a”\n', 'ine 2: column 2 has curly quotes'],
+  [Buffer.from('cluster,endpoint\nköln,a\n', 'latin1'), 'ine 2 is not valid UTF-8'],
 ]
 
 async function upload(page: Page, path: string) {
@@ -52,6 +53,7 @@ test('the console and the CLI read a values file alike, also after a download', 
     if (typeof expected === 'string') {
       expect(output).toContain(expected)
       await expect(page.getByRole('dialog')).toContainText(expected)
+      await button(page.getByRole('dialog'), 'Cancel').click()
       continue
     }
     const [key, endpoint] = expected

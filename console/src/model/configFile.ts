@@ -1,10 +1,17 @@
-/** Refuses a legacy encoding, because a guess could change a value in the config. */
+/** Reads UTF-8, or UTF-16 with a byte order mark, and refuses anything else, as the CLI does. */
 export async function configText(file: File | undefined): Promise<string> {
   const bytes = new Uint8Array((await file?.arrayBuffer()) ?? new ArrayBuffer(0))
-  const encoding = { '255,254': 'utf-16le', '254,255': 'utf-16be' }[bytes.subarray(0, 2).join()] ?? 'utf-8'
+  const encoding = { '255,254': 'UTF-16LE', '254,255': 'UTF-16BE' }[bytes.subarray(0, 2).join()] ?? 'UTF-8'
+
+  let text: string
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch (cause) {
-    throw new Error('The file cannot be read. Save it as UTF-8.', { cause })
+    throw new Error(`The file is not valid ${encoding}. Save it as UTF-8.`, { cause })
   }
+
+  if (text.includes('\0')) {
+    throw new Error('The file is binary, or UTF-16 without a byte order mark. Save it as UTF-8 text.')
+  }
+  return text
 }

@@ -46,7 +46,7 @@ pub fn parse(file: &HostListFile) -> Result<HostList, String> {
             HOST_LIST_BYTES_MAX >> 20
         ));
     }
-    let text = decode(&file.content)?;
+    let text = cleaned(&proto::text::decode(&file.content).map_err(|error| error.to_string())?);
     if let Some(advice) = text.lines().find_map(other_format) {
         return Err(advice.to_owned());
     }
@@ -186,20 +186,8 @@ pub fn environment_name(text: &str) -> Result<String, String> {
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<String, String> {
-    let marked = match bytes {
-        [1..=0x7f, 0, ..] => [&[0xff, 0xfe][..], bytes].concat(),
-        [0, 1..=0x7f, ..] => [&[0xfe, 0xff][..], bytes].concat(),
-        _ => bytes.to_vec(),
-    };
-    // Excel saves CSV in a legacy code page. Host names are ASCII, so the choice of Latin-1 cannot change one.
-    let text = proto::text::decode(marked)
-        .unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect());
-    if text.contains('\0') {
-        return Err(
-            "the file is not text: save a spreadsheet as CSV, and unpack an archive".to_owned(),
-        );
-    }
+/// The text with Unix line endings, and without what copying it from a page has added.
+fn cleaned(text: &str) -> String {
     let mut cleaned = String::with_capacity(text.len());
     for line in text.lines().flat_map(|line| line.split('\r')) {
         // Markdown fences come along when a list is copied from a page.
@@ -208,7 +196,7 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
         }
         cleaned.push('\n');
     }
-    Ok(cleaned)
+    cleaned
 }
 
 /// The character that a look-alike stands for. None: it is invisible.

@@ -396,20 +396,14 @@ fn host_lists_are_bounded_while_they_are_read() {
         ("commas", fill("a,", size).into(), "more than 5000000 cells"),
         ("a wide table", wide.into(), r#""expected":"100000""#),
         (
-            "one Latin-1 cell",
-            [b"host,x\na,".to_vec(), vec![0xe9; size]].concat(),
+            "one long cell",
+            format!("host,x\na,{}", fill("é", size)).into(),
             "longer than 4 MiB",
         ),
         (
-            "a wide Latin-1 table",
-            [
-                &b"host,x\n"[..],
-                &[&b"a,"[..], &[0xe9; 140], b"\n"]
-                    .concat()
-                    .repeat(size / 143),
-            ]
-            .concat(),
-            "sampleHosts",
+            "a Latin-1 file",
+            [b"host,x\na,".to_vec(), vec![0xe9; size]].concat(),
+            "line 2 is not valid UTF-8",
         ),
     ];
     for (name, content, expected) in cases {

@@ -38,7 +38,7 @@ export function VariablesTable({
   const [sheet, setSheet] = useState(() => withColumns(toSheet(initial), initialDefaults?.keys()))
   const [defaults, setDefaults] = useState(initialDefaults)
   const [shown, setShown] = useState(ROWS_SHOWN)
-  const [guesses, setGuesses] = useState<string[]>([])
+  const [isKeyGuessed, setKeyGuessed] = useState(false)
   const { names, rows } = sheet
   const problem = sheetProblem(sheet)
   function change(next: Sheet) {
@@ -80,17 +80,17 @@ export function VariablesTable({
           yaml={manifest}
           onImport={(next, guessed) => {
             change(withColumns(next, defaults?.keys()))
-            setGuesses(guessed)
+            setKeyGuessed(guessed)
           }}
         />
         <Button onClick={() => download('values.csv', 'text/csv', lines().map(valuesLine))}>Download CSV</Button>
         <span className="muted">{plural(rows.length, 'row')}</span>
       </div>
-      {guesses.map((guess) => (
-        <Notice key={guess} tone="warn">
-          {guess}
+      {isKeyGuessed && (
+        <Notice tone="warn">
+          {`No column is named like ${by}, so the keys are from the first. If that is wrong, import again and name the key column.`}
         </Notice>
-      ))}
+      )}
       {problem && <Notice tone="bad">{`${problem} Until that is fixed, edits here do not reach the manifest.`}</Notice>}
       <div className="table-scroll">
         <table className="values" aria-label="Values">
@@ -199,7 +199,7 @@ function Import({
 }: {
   by: string
   yaml: string
-  onImport: (sheet: Sheet, guesses: string[]) => void
+  onImport: (sheet: Sheet, isKeyGuessed: boolean) => void
 }) {
   // The form's own value is trimmed, which would drop empty cells at either end.
   const [text, setText] = useState('')
@@ -211,20 +211,13 @@ function Import({
       run={async ({ value, file }) => {
         const chosen = file('file')
         const content = chosen?.name ? new Uint8Array(await chosen.arrayBuffer()) : new TextEncoder().encode(text)
-        const { rows, keyColumn, keyColumnGuessed, encodingGuessed } = await call(rpc.parseValues, {
+        const { rows, keyColumn, keyColumnGuessed } = await call(rpc.parseValues, {
           yaml,
           content,
           keyColumn: value('key'),
         })
-        const guesses = [
-          keyColumnGuessed &&
-            `No column is named like ${by}, so the keys are from the first. If that is wrong, import again and name the key column.`,
-          encodingGuessed && 'The file is not UTF-8, and was read as Windows-1252.',
-        ]
-        onImport(
-          toSheet(new Map(rows.map(({ key, values }) => [key, new Map(Object.entries(values))]))),
-          guesses.filter((it) => it !== false),
-        )
+        const sheet = toSheet(new Map(rows.map(({ key, values }) => [key, new Map(Object.entries(values))])))
+        onImport(sheet, keyColumnGuessed)
         return `Read ${plural(rows.length, 'row')}, with keys from the column "${keyColumn}".`
       }}
     >

@@ -104,7 +104,7 @@ fn read_at(path: &Path) -> Result<Contexts, Failure> {
     if read.map_err(|error| unreadable(&error))? as u64 > BYTES_MAX {
         return Err(unreadable(&"it is larger than 1 MiB"));
     }
-    let text = proto::text::decode(bytes).map_err(|error| unreadable(&error))?;
+    let text = proto::text::decode(&bytes).map_err(|error| unreadable(&error))?;
     let text = text.trim_start_matches('\u{feff}');
     // For syntax errors, this parser's messages are meant for users and serde's for programmers.
     proto::yaml::parse(text).map_err(|error| unreadable(&error))?;

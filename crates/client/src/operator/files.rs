@@ -29,7 +29,7 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
 
 /// Decodes UTF-8 or UTF-16, and strips the byte order mark.
 pub fn decode(bytes: Vec<u8>) -> Result<String, proto::text::EncodingError> {
-    let text = proto::text::decode(bytes)?;
+    let text = proto::text::decode(&bytes)?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 

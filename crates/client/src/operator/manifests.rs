@@ -5,7 +5,7 @@
 mod directory;
 pub(super) mod sharing;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
@@ -13,20 +13,18 @@ use proto::api::Manifest;
 use serde_json::Value;
 
 use crate::exit::Failure;
-use crate::output::notice;
 use crate::render::text::{clean, clean_lines};
 use directory::{files_of, no_manifests, note_subdirectories};
 
 /// About a hundred times the size of a typical collector config.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The manifest keys whose values are file paths.
-const REFERENCES: [&str; 4] = ["configFile", "baselineFile", "signatureFile", VALUES_FILE];
-const VALUES_FILE: &str = "valuesFile";
+const REFERENCES: [&str; 4] = ["configFile", "baselineFile", "signatureFile", "valuesFile"];
 /// Inline configs, labels and variables may use any key, so they are not searched for references.
 const FREE_FORM: [&str; 5] = ["config", "baseline", "metadata", "values", "default"];
 
-/// Each path as written, with the key that names it.
-type References = BTreeMap<String, String>;
+/// Each path as written.
+type References = BTreeSet<String>;
 
 /// A manifest file with those of its references that could be read.
 pub struct Loaded {
@@ -122,13 +120,8 @@ fn with_references(path: &str, yaml: String, directory: &Path) -> Loaded {
         failures.push((String::new(), failure));
         References::new()
     });
-    for (name, key) in names {
-        let read = if key == VALUES_FILE {
-            read_table
-        } else {
-            read_file
-        };
-        match resolve_inside(path, directory, &name).and_then(|file| read(&file)) {
+    for name in names {
+        match resolve_inside(path, directory, &name).and_then(|file| read_file(&file)) {
             Ok(text) => drop(files.insert(name, text)),
             Err(failure) => failures.push((name, failure)),
         }
@@ -217,7 +210,7 @@ fn collect(value: &Value, names: &mut References) {
             for (key, value) in map {
                 match value {
                     Value::String(name) if REFERENCES.contains(&key.as_str()) => {
-                        names.insert(name.clone(), key.clone());
+                        names.insert(name.clone());
                     }
                     _ if FREE_FORM.contains(&key.as_str()) => {}
                     _ => collect(value, names),
@@ -233,25 +226,12 @@ pub(super) fn read_file(path: &Path) -> Result<String, Failure> {
     read_limited(open(path)?, &path.display().to_string())
 }
 
-/// Reads a values file, which a spreadsheet may have saved in a legacy encoding.
-fn read_table(path: &Path) -> Result<String, Failure> {
-    let name = path.display().to_string();
-    let decoded = proto::text::decode_table(read_bytes(open(path)?, &name)?);
-    let decoded = decoded.map_err(|error| unreadable(&name, &error))?;
-    if decoded.guessed {
-        notice(clean(&format!(
-            "{name} is not UTF-8 and was read as Windows-1252"
-        )));
-    }
-    Ok(decoded.text)
-}
-
 fn open(path: &Path) -> Result<std::fs::File, Failure> {
     std::fs::File::open(path).map_err(|error| unreadable(&path.display().to_string(), &error))
 }
 
 fn read_limited(reader: impl Read, name: &str) -> Result<String, Failure> {
-    proto::text::decode(read_bytes(reader, name)?).map_err(|error| unreadable(name, &error))
+    proto::text::decode(&read_bytes(reader, name)?).map_err(|error| unreadable(name, &error))
 }
 
 fn read_bytes(reader: impl Read, name: &str) -> Result<Vec<u8>, Failure> {
@@ -381,7 +361,7 @@ mod tests {
     fn an_overlay_references_its_config_file() {
         let yaml = "kind: Overlay\nspec: {configFile: mask.yaml}";
         assert_eq!(
-            Vec::from_iter(references("f", yaml).unwrap().keys()),
+            Vec::from_iter(references("f", yaml).unwrap()),
             ["mask.yaml"]
         );
     }
@@ -389,10 +369,7 @@ mod tests {
     #[test]
     fn a_values_file_is_a_reference_and_a_variable_is_not() {
         let yaml = "kind: Family\nspec: {variables: {valuesFile: v.csv, default: {configFile: a}, values: {007: {a: 1}, 1: {a: .nan}}}}";
-        assert_eq!(
-            Vec::from_iter(references("f", yaml).unwrap().keys()),
-            ["v.csv"]
-        );
+        assert_eq!(Vec::from_iter(references("f", yaml).unwrap()), ["v.csv"]);
     }
 
     #[test]

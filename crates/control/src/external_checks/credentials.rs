@@ -123,7 +123,7 @@ fn read_text(path: &Path) -> Result<String, String> {
     if read.map_err(|error| failed(error.to_string()))? as u64 > FILE_BYTES_MAX {
         return Err(failed("it is larger than 1 MiB".to_owned()));
     }
-    let text = proto::text::decode(bytes).map_err(|error| failed(error.to_string()))?;
+    let text = proto::text::decode(&bytes).map_err(|error| failed(error.to_string()))?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 

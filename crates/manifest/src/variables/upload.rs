@@ -50,9 +50,9 @@ pub fn read_upload(request: api::ParseValuesRequest) -> Result<api::ParseValuesR
         used: names(configs.iter()),
     };
 
-    let decoded = proto::text::decode_table(request.content).map_err(|error| error.to_string())?;
+    let text = proto::text::decode(&request.content).map_err(|error| error.to_string())?;
     let (rows, key) =
-        csv::read(&decoded.text, &wanted).map_err(|(line, why)| format!("line {line}: {why}"))?;
+        csv::read(&text, &wanted).map_err(|(line, why)| format!("line {line}: {why}"))?;
     let key = key
         .filter(|_| !rows.is_empty())
         .ok_or("the file has no rows")?;
@@ -76,6 +76,5 @@ pub fn read_upload(request: api::ParseValuesRequest) -> Result<api::ParseValuesR
             .collect(),
         key_column: key.name,
         key_column_guessed: key.is_guessed,
-        encoding_guessed: decoded.guessed,
     })
 }

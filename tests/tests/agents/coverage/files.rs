@@ -53,15 +53,12 @@ fn tables_and_node_lists_give_environments() {
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    let latin1: Vec<u8> = csv.chars().map(|c| u8::try_from(c).unwrap()).collect();
     let nodes = r#"{"kind": "List", "items": [
         {"kind": "Node", "metadata": {"name": "web-1", "labels": {"env": "prod"}}},
         {"kind": "Node", "metadata": {"name": "web-2", "labels": {"env": "lab"}}}]}"#;
     for content in [
         csv.as_bytes(),
         &utf16,
-        &utf16[2..],
-        &latin1,
         nodes.as_bytes(),
         "```csv\nhost,env\nweb-1,ｐｒｏｄ\nweb-2,lab.\n```\n".as_bytes(),
         b"sep=;\nInventory;;\n;;\nhost;load;env\nweb-1;1,5;prod\nweb-2;2,5;lab\nTotal;4;\n",
@@ -98,7 +95,7 @@ fn what_is_ambiguous_or_broken_is_refused_with_its_place() {
             "line 3: web-1 is listed in both",
         ),
         ("host,note\nweb-1,\"open\nweb-2,x\n", "line 2 opens a quote"),
-        ("PK\u{3}\u{4}\0\0", "save a spreadsheet as CSV"),
+        ("PK\u{3}\u{4}\0\0", "a spreadsheet as CSV"),
         (
             r#"{"items": [{"kind": "Pod", "metadata": {"name": "a"}}]}"#,
             "item 1 is a `Pod`",
@@ -109,6 +106,10 @@ fn what_is_ambiguous_or_broken_is_refused_with_its_place() {
         let error = read(text).unwrap_err();
         assert!(error.contains(reason), "{reason}: {error}");
     }
+    assert_eq!(
+        read(b"host,site\nweb-1,K\xf6ln\n").unwrap_err(),
+        "line 2 is not valid UTF-8: save the file as UTF-8"
+    );
     assert_eq!(read_with(foreign, "rechner").unwrap(), "web-1 web-2");
     assert_eq!(
         read_with("web-1,rack-1\nweb-2,rack-2\n", "1").unwrap(),

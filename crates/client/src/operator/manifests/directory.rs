@@ -92,7 +92,7 @@ pub(super) fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
                 let names = references("", &text).unwrap_or_default();
                 named.extend(
                     names
-                        .keys()
+                        .iter()
                         .filter_map(|name| directory.join(name).canonicalize().ok()),
                 );
             }

@@ -14,7 +14,7 @@ pub fn other_manifest(config: &Path, manifest: &Path) -> Option<PathBuf> {
     let uses_config = |file: &PathBuf| {
         let names = read_file(file).and_then(|text| references("", &text));
         names.is_ok_and(|all| {
-            all.keys()
+            all.iter()
                 .any(|it| is_same(&file.with_file_name(it), config))
         })
     };
