@@ -6,4 +6,5 @@ pub mod duration;
 pub mod memo;
 pub mod selector;
 pub mod share;
+pub mod table;
 pub mod wording;

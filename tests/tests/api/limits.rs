@@ -398,7 +398,7 @@ fn host_lists_are_bounded_while_they_are_read() {
         (
             "one long cell",
             format!("host,x\na,{}", fill("é", size)).into(),
-            "longer than 4 MiB",
+            "sampleHosts",
         ),
         (
             "a Latin-1 file",

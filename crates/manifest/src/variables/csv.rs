@@ -1,9 +1,9 @@
 //! Reads a values file as spreadsheets save it. A header names the variables, and one column has the keys.
 //!
-//! Where a file could mean two things, it is refused. That is why this does not use the `csv` crate, which accepts a
-//! stray quote and then joins the rows behind it.
+//! Where a file could mean two things, it is refused.
 
 use otelconfig::variables::{Values, row_name};
+use primitives::table::Splitter;
 
 use super::header::{Header, KeyColumn, Wanted};
 use super::{Rows, TABLE_BYTES_MAX, check_key, check_value, row_bytes};
@@ -23,10 +23,7 @@ const FORMULA_ERRORS: [&str; 9] = [
 type Error = (usize, String);
 
 struct Records<'t> {
-    rest: &'t str,
-    /// Of the start of `rest`.
-    line: usize,
-    delimiter: char,
+    splitter: Splitter<'t>,
     /// `None` until the header has been read.
     header: Option<Header>,
 }
@@ -138,32 +135,30 @@ fn numbers_rows(line: &str) -> bool {
     let rest = line
         .strip_prefix('#')
         .and_then(|it| it.strip_prefix(DELIMITERS));
-    rest.and_then(|it| it.lines().next())
-        .is_some_and(|it| it.starts_with(char::is_alphabetic) && it.contains(DELIMITERS))
+    rest.is_some_and(|it| it.starts_with(char::is_alphabetic) && it.contains(DELIMITERS))
 }
 
 impl<'t> Records<'t> {
     /// The delimiter is the one that Excel's `sep=` line names, or else the last one in the header, whose variable names
     /// cannot contain any.
     fn of(text: &'t str) -> Self {
-        let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
+        let first = text.lines().next().unwrap_or_default();
         let declared = first.trim_start_matches('"').strip_prefix("sep=");
-        if let Some(delimiter) = declared.and_then(|it| it.chars().next()) {
-            return Records {
-                rest,
-                line: 2,
-                delimiter,
-                header: None,
-            };
+        let declared = declared.and_then(|it| it.chars().next());
+        let in_header = || {
+            let is_header =
+                |it: &&str| it.trim().contains(DELIMITERS) && (!is_comment(it) || numbers_rows(it));
+            let header = text.lines().find(is_header)?;
+            header.trim_end().chars().rfind(|c| DELIMITERS.contains(c))
+        };
+
+        let delimiter = declared.or_else(in_header).unwrap_or(',');
+        let mut splitter = Splitter::new(text, delimiter, COLUMNS_MAX);
+        if declared.is_some() {
+            splitter.skip_line();
         }
-        let header = text
-            .lines()
-            .find(|it| it.trim().contains(DELIMITERS) && (!is_comment(it) || numbers_rows(it)));
-        let mut header = header.unwrap_or_default().trim_end().chars().rev();
         Records {
-            rest: text,
-            line: 1,
-            delimiter: header.find(|c| DELIMITERS.contains(c)).unwrap_or(','),
+            splitter,
             header: None,
         }
     }
@@ -180,94 +175,42 @@ impl<'t> Records<'t> {
         Ok(first)
     }
 
-    /// Moves to the end of the line if it is a comment.
-    fn skip_comment(&mut self) -> Result<(), String> {
-        if !is_comment(self.rest) || self.header.is_none() && numbers_rows(self.rest) {
-            return Ok(());
+    /// Whether the line is a comment. It fails if the line could also be a row.
+    fn skips(&self, line: &str) -> Result<bool, String> {
+        if !is_comment(line) {
+            return Ok(false);
         }
-        let (line, rest) = self
-            .rest
-            .split_at(self.rest.find('\n').unwrap_or(self.rest.len()));
-        // No key begins with `#`, but a value such as a chat channel can.
-        let cells = line.split(self.delimiter).count();
-        let could_be_row = |it: &Header| {
-            it.key > 0 && (cells == it.cells.len() || cells > it.key && !line.starts_with("# "))
+        let Some(header) = &self.header else {
+            return Ok(!numbers_rows(line));
         };
-        if self.header.as_ref().is_some_and(could_be_row) {
-            return Err(
+
+        // No key begins with `#`, but a value such as a chat channel can.
+        let cells = line.split(self.splitter.delimiter()).count();
+        let could_be_row = header.key > 0
+            && (cells == header.cells.len() || cells > header.key && !line.starts_with("# "));
+        match could_be_row {
+            true => Err(
                 "it could be a comment or a row: remove it, or put its first value in quotes"
                     .to_owned(),
-            );
+            ),
+            false => Ok(true),
         }
-        self.rest = rest;
-        Ok(())
     }
 
     /// The next row that is not blank, a comment or a Markdown code fence, with its line.
     fn next(&mut self) -> Result<Option<(usize, Vec<String>)>, Error> {
-        while !self.rest.is_empty() {
-            let (line, mut cells) = (self.line, Vec::new());
-            self.skip_comment().map_err(|why| (line, why))?;
-            loop {
-                if cells.len() == COLUMNS_MAX {
-                    return Err((
-                        line,
-                        format!(
-                            "it has more than {COLUMNS_MAX} columns: remove those that no config uses"
-                        ),
-                    ));
-                }
-                cells.push(self.cell().map_err(|why| (line, why.to_owned()))?);
-                match self.rest.strip_prefix(self.delimiter) {
-                    Some(rest) => self.rest = rest,
-                    None => break,
-                }
+        while let Some((line, text)) = self.splitter.peek_line() {
+            if self.skips(text).map_err(|why| (line, why))? {
+                self.splitter.skip_line();
+                continue;
             }
-            self.rest = self.rest.strip_prefix('\n').unwrap_or(self.rest);
-            self.line += 1;
+
+            let cells = self.splitter.row().map_err(|why| (line, why.to_string()))?;
             let is_fence = matches!(&cells[..], [only] if only.starts_with("```"));
             if !is_fence && cells.iter().any(|cell| !cell.is_empty()) {
                 return Ok(Some((line, cells)));
             }
         }
         Ok(None)
-    }
-
-    /// Reads up to the next delimiter or line end. Spaces around an unquoted value are dropped.
-    fn cell(&mut self) -> Result<String, &'static str> {
-        let ends = [self.delimiter, '\n'];
-        let is_space = |c: char| c.is_whitespace() && !ends.contains(&c);
-        let start = self.rest.trim_start_matches(is_space);
-        // Exports write `="007"` to keep a spreadsheet from reading a number.
-        let Some(mut rest) = start
-            .strip_prefix('"')
-            .or_else(|| start.strip_prefix("=\""))
-        else {
-            let (cell, rest) = start.split_at(start.find(ends).unwrap_or(start.len()));
-            self.rest = rest;
-            return Ok(cell.trim_end().to_owned());
-        };
-        let mut cell = String::new();
-        loop {
-            let (part, behind) = rest
-                .split_once('"')
-                .ok_or("a quote is never closed: close or remove it")?;
-            cell.push_str(part);
-            rest = behind;
-            match rest.strip_prefix('"') {
-                Some(behind) => rest = behind,
-                None => break,
-            }
-            cell.push('"');
-        }
-        self.rest = rest.trim_start_matches(is_space);
-        self.line += cell.matches('\n').count();
-        if !self.rest.is_empty() && !self.rest.starts_with(ends) {
-            return Err(
-                "text follows a closing quote: close every quote, and double a quote inside a quoted value",
-            );
-        }
-        let formula = cell.strip_prefix("=\"").and_then(|it| it.strip_suffix('"'));
-        Ok(formula.map_or_else(|| cell.clone(), str::to_owned))
     }
 }

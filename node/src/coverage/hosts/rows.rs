@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use primitives::table::Splitter;
+
 use super::{HOSTS_MAX, shortened, too_many};
 
 /// The start of the file that decides the delimiter.
 const SAMPLE_LINES: usize = 200;
 const SAMPLE_BYTES: usize = 256 << 10;
-/// These three bound the memory that a file can take.
+// These three bound the memory that a file can take.
 const ROWS_MAX: usize = 2 * HOSTS_MAX;
 const CELLS_MAX: usize = 5_000_000;
-const ROW_BYTES_MAX: usize = 4 << 20;
+/// One line can list every host.
+const ROW_CELLS_MAX: usize = 2 * HOSTS_MAX;
 
 /// A line that is not blank, a comment or a rule.
 #[derive(Default)]
@@ -60,7 +63,7 @@ impl Row {
 }
 
 /// The delimiter that splits the most lines alike. None: columns are separated by spaces.
-pub(super) fn delimiter(text: &str) -> Option<u8> {
+pub(super) fn delimiter(text: &str) -> Option<char> {
     let start = &text[..text.floor_char_boundary(SAMPLE_BYTES)];
     let lines: Vec<&str> = start
         .lines()
@@ -76,10 +79,14 @@ pub(super) fn delimiter(text: &str) -> Option<u8> {
         return None;
     }
     let sample = lines.join("\n");
-    let score = |delimiter: u8| {
+    let score = |delimiter: char| {
         let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
-        for record in reader(&sample, delimiter).records().flatten() {
-            *widths.entry(record.len()).or_default() += 1;
+        let mut splitter = Splitter::new(&sample, delimiter, ROW_CELLS_MAX);
+        while splitter.peek_line().is_some() {
+            match splitter.row() {
+                Ok(cells) => *widths.entry(cells.len()).or_default() += 1,
+                Err(_) => splitter.skip_line(),
+            }
         }
         let single = widths.remove(&1).unwrap_or(0);
         // Titles above a short table may outnumber its rows.
@@ -87,7 +94,7 @@ pub(super) fn delimiter(text: &str) -> Option<u8> {
         widths.into_values().max().filter(|_| is_table)
     };
     // The last of equals wins: commas also occur in the values of files with other delimiters.
-    let scored = [b',', b'|', b';', b'\t']
+    let scored = [',', '|', ';', '\t']
         .into_iter()
         .filter_map(|delimiter| Some((score(delimiter)?, delimiter)));
     scored
@@ -95,9 +102,9 @@ pub(super) fn delimiter(text: &str) -> Option<u8> {
         .map(|(_, delimiter)| delimiter)
 }
 
-pub(super) fn split(text: &str, delimiter: Option<u8>) -> Result<Vec<Row>, String> {
+pub(super) fn split(text: &str, delimiter: Option<char>) -> Result<Vec<Row>, String> {
     let cells = match delimiter {
-        Some(delimiter) => text.bytes().filter(|byte| *byte == delimiter).count(),
+        Some(delimiter) => text.matches(delimiter).count(),
         None => text.split_whitespace().count(),
     };
     if cells > CELLS_MAX {
@@ -122,51 +129,16 @@ pub(super) fn split(text: &str, delimiter: Option<u8>) -> Result<Vec<Row>, Strin
         }
         return Ok(rows);
     };
-    // An ignored line becomes an empty record, which keeps the line numbers. Inside a quoted cell it is left alone.
-    let (mut cleaned, mut open_quote) = (String::with_capacity(text.len()), None);
-    let mut row_start = 0;
-    for (number, line) in (1..).zip(text.lines()) {
-        let line = if open_quote.is_none() && is_ignored(line) {
-            " "
-        } else {
-            line
-        };
-        if line.matches('"').count() % 2 == 1 {
-            let opens = line
-                .split(char::from(delimiter))
-                .any(|cell| cell.starts_with('"'));
-            // Two stray quotes would make one cell of the rows between them.
-            let closes = |cell: &str| cell.trim_end().ends_with('"');
-            if open_quote.is_some() && !line.split(char::from(delimiter)).any(closes) {
-                break;
-            }
-            open_quote = (open_quote.is_none() && opens).then_some(number);
+
+    let mut splitter = Splitter::new(text, delimiter, ROW_CELLS_MAX);
+    while let Some((number, line)) = splitter.peek_line() {
+        if is_ignored(line) {
+            splitter.skip_line();
+            continue;
         }
-        cleaned.extend([line, "\n"]);
-        if cleaned.len() - row_start > ROW_BYTES_MAX {
-            return Err(format!(
-                "the row at line {number} is longer than {} MiB: write one host per line",
-                ROW_BYTES_MAX >> 20
-            ));
-        }
-        if open_quote.is_none() {
-            row_start = cleaned.len();
-        }
-    }
-    if let Some(number) = open_quote {
-        return Err(format!(
-            "line {number} opens a quote that is never closed: close or remove it"
-        ));
-    }
-    let (mut reader, mut record) = (reader(&cleaned, delimiter), csv::StringRecord::new());
-    while reader
-        .read_record(&mut record)
-        .map_err(|error| error.to_string())?
-    {
-        add(Row::new(
-            record.position().map_or(0, csv::Position::line),
-            record.iter(),
-        ))?;
+        let cells = splitter.row();
+        let cells = cells.map_err(|why| format!("line {number}: {why}"))?;
+        add(Row::new(number as u64, cells.iter().map(String::as_str)))?;
     }
     Ok(rows)
 }
@@ -200,12 +172,4 @@ fn without_comment(text: &str) -> &str {
         .filter_map(|mark| text.find(mark))
         .min();
     text[..start.unwrap_or(text.len())].trim_end()
-}
-
-fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
-    csv::ReaderBuilder::new()
-        .delimiter(delimiter)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(text.as_bytes())
 }

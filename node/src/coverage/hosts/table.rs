@@ -29,7 +29,7 @@ const COLUMNS_MAX: usize = 500;
 
 struct Table {
     /// None: spaces.
-    delimiter: Option<u8>,
+    delimiter: Option<char>,
     header: Option<Row>,
     /// Not empty.
     rows: Vec<Row>,
@@ -189,7 +189,7 @@ impl Table {
             _ if self.header.is_some() || self.width == 1 => false,
             1 => cells.all(is_distinctive) || self.rows[0].cells().all(is_address),
             _ => {
-                matches!(self.delimiter, None | Some(b'\t'))
+                matches!(self.delimiter, None | Some('\t'))
                     && first.is_some()
                     && cells.all(|cell| is_name(cell) && domain(cell) == first)
             }
@@ -247,7 +247,7 @@ impl Table {
         let (names, numbered) = (with(is_name), with(is_numbered));
         // Words that are separated by white space, and could all be hosts, may be no table at all.
         let is_table = self.rows.len() > 1
-            && (names.len() < self.width || !matches!(self.delimiter, None | Some(b'\t')));
+            && (names.len() < self.width || !matches!(self.delimiter, None | Some('\t')));
         let unknown = || {
             "cannot tell which column has the hosts: if every word is a host, write one per line; otherwise name the \
              column with --host-column, or give it the header `host`"
@@ -286,13 +286,9 @@ impl Table {
     /// `#4711,web-1` may be a row that is commented out, or one whose first cell starts with `#`.
     fn check_comments(&self, text: &str, host: usize) -> Result<(), String> {
         let is_doubtful = |line: &str| {
-            let is_separator = |c: char| {
-                self.delimiter
-                    .map_or(c == ' ', |delimiter| c == char::from(delimiter))
-            };
             let mut cells = line
                 .trim()
-                .split(is_separator)
+                .split(self.delimiter.unwrap_or(' '))
                 .filter(|cell| self.delimiter.is_some() || !cell.is_empty());
             let first = cells.next().unwrap_or_default();
             if host == 0 {

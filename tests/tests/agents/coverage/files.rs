@@ -94,7 +94,10 @@ fn what_is_ambiguous_or_broken_is_refused_with_its_place() {
             "host,env\nweb-1,prod\nweb-1,lab\n",
             "line 3: web-1 is listed in both",
         ),
-        ("host,note\nweb-1,\"open\nweb-2,x\n", "line 2 opens a quote"),
+        (
+            "host,note\nweb-1,\"open\nweb-2,x\n",
+            "line 2: a quote is never closed",
+        ),
         ("PK\u{3}\u{4}\0\0", "a spreadsheet as CSV"),
         (
             r#"{"items": [{"kind": "Pod", "metadata": {"name": "a"}}]}"#,
@@ -248,7 +251,7 @@ fn a_layout_that_could_hide_or_invent_hosts_is_refused_with_the_fix() {
         ("owner,host\nops, berlin,web-1\n", "lines 1 and 2"),
         (
             "host,note\nweb-1,\"a\nweb-2,\"b\nweb-3,c\n",
-            "line 2 opens a quote",
+            "line 2: text follows a closing quote",
         ),
         (
             " hostname\n----\n web-1\n(3 rows)\n",

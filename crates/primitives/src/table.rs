@@ -1,0 +1,138 @@
+//! Splits delimited text, such as CSV, into rows of cells.
+//!
+//! This does not use the `csv` crate, which accepts a stray quote and then joins the rows behind it.
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RowError {
+    #[error("a quote is never closed: close or remove it")]
+    OpenQuote,
+    #[error(
+        "text follows a closing quote: close every quote, and double a quote inside a quoted value"
+    )]
+    TextAfterQuote,
+    #[error("it has more than {0} columns: remove those that are not needed")]
+    TooWide(usize),
+}
+
+/// Reads a text with Unix line endings from the top. The caller skips the lines that are not rows, such as comments.
+pub struct Splitter<'t> {
+    rest: &'t str,
+    /// The line on which `rest` starts, from 1.
+    line: usize,
+    delimiter: char,
+    columns_max: usize,
+}
+
+impl<'t> Splitter<'t> {
+    pub fn new(text: &'t str, delimiter: char, columns_max: usize) -> Self {
+        Splitter {
+            rest: text,
+            line: 1,
+            delimiter,
+            columns_max,
+        }
+    }
+
+    pub fn delimiter(&self) -> char {
+        self.delimiter
+    }
+
+    /// The number and the text of the line on which the next row starts. `None` at the end.
+    pub fn peek_line(&self) -> Option<(usize, &'t str)> {
+        Some((self.line, self.rest.lines().next()?))
+    }
+
+    pub fn skip_line(&mut self) {
+        self.rest = self.rest.split_once('\n').map_or("", |(_, rest)| rest);
+        self.line += 1;
+    }
+
+    /// Reads one row, which has at least one cell. After an error, the splitter is still at the start of that row.
+    pub fn row(&mut self) -> Result<Vec<String>, RowError> {
+        let (mut cells, mut rest) = (Vec::new(), self.rest);
+        loop {
+            if cells.len() == self.columns_max {
+                return Err(RowError::TooWide(self.columns_max));
+            }
+            let (cell, after) = cell(rest, self.delimiter)?;
+            cells.push(cell);
+
+            let Some(next) = after.strip_prefix(self.delimiter) else {
+                // A quoted cell can span lines.
+                self.line += cells.iter().flat_map(|it| it.matches('\n')).count();
+                self.rest = after;
+                self.skip_line();
+                return Ok(cells);
+            };
+            rest = next;
+        }
+    }
+}
+
+/// The first cell, and the text from the delimiter or line end behind it. Spaces outside quotes are dropped.
+fn cell(text: &str, delimiter: char) -> Result<(String, &str), RowError> {
+    let ends = [delimiter, '\n'];
+    let is_space = |c: char| c.is_whitespace() && !ends.contains(&c);
+    let text = text.trim_start_matches(is_space);
+
+    // Exports write `="007"` to keep a spreadsheet from reading a number.
+    let Some(quoted) = text.strip_prefix('"').or_else(|| text.strip_prefix("=\"")) else {
+        let (cell, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
+        return Ok((cell.trim_end().to_owned(), rest));
+    };
+
+    let (cell, rest) = unquote(quoted)?;
+    let rest = rest.trim_start_matches(is_space);
+    if !rest.is_empty() && !rest.starts_with(ends) {
+        return Err(RowError::TextAfterQuote);
+    }
+
+    match cell.strip_prefix("=\"").and_then(|it| it.strip_suffix('"')) {
+        Some(formula) => Ok((formula.to_owned(), rest)),
+        None => Ok((cell, rest)),
+    }
+}
+
+/// The text before the closing quote, in which two quotes stand for one, and the text after it.
+fn unquote(mut text: &str) -> Result<(String, &str), RowError> {
+    let mut cell = String::new();
+    loop {
+        let (part, rest) = text.split_once('"').ok_or(RowError::OpenQuote)?;
+        cell.push_str(part);
+
+        let Some(rest) = rest.strip_prefix('"') else {
+            return Ok((cell, rest));
+        };
+        cell.push('"');
+        text = rest;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_keep_delimiters_spaces_and_line_ends() {
+        let text = "a , \" b,\"\"c\"\"\n\" ,=\"007\"\n5\" disk,\n";
+        let mut splitter = Splitter::new(text, ',', 3);
+
+        assert_eq!(splitter.row().unwrap(), ["a", " b,\"c\"\n", "007"]);
+        assert_eq!(splitter.peek_line(), Some((3, "5\" disk,")));
+        assert_eq!(splitter.row().unwrap(), ["5\" disk", ""]);
+        assert_eq!(splitter.peek_line(), None);
+    }
+
+    #[test]
+    fn a_broken_row_is_refused_and_not_consumed() {
+        for (text, error) in [
+            ("a,\"1\nb,2", RowError::OpenQuote),
+            ("a,\"1\nb,\"2", RowError::TextAfterQuote),
+            ("a,b,c\nb", RowError::TooWide(2)),
+        ] {
+            let mut splitter = Splitter::new(text, ',', 2);
+            assert_eq!(splitter.row(), Err(error));
+            assert_eq!(splitter.peek_line(), text.lines().next().map(|it| (1, it)));
+        }
+    }
+}
