@@ -2,7 +2,6 @@
 //!
 //! A node runs two collectors at a time for tests, and caches the results by binary, processors, pipelines and tests.
 
-mod cache;
 mod leak_tests;
 mod readiness;
 mod runs;
@@ -16,6 +15,7 @@ use std::time::SystemTime;
 
 use leaktest::Collector;
 use otelconfig::family::ConfigMap;
+use primitives::memo::Memo;
 use primitives::selector::Version;
 use tokio::sync::{Mutex, Semaphore};
 
@@ -23,6 +23,9 @@ pub use leak_tests::Tester;
 pub use leaktest::Verdict;
 pub use readiness::Check;
 pub use runs::limit_runs;
+
+/// The size of each cache of results, which is room for some ten thousand passed tests.
+const CACHED_BYTES_MAX: usize = 4 << 20;
 
 /// Collectors at once: each takes a core and some 100 MiB for seconds.
 const RUNS_MAX: usize = 2;
@@ -51,7 +54,7 @@ pub struct Otelcol {
     samples: Arc<Semaphore>,
     /// The versions and checksums that have been read.
     collectors: Mutex<BTreeMap<PathBuf, (Stamp, Collector)>>,
-    readiness: Mutex<readiness::Outcomes>,
+    readiness: readiness::Outcomes,
 }
 
 /// The binaries that can be started, with their versions, newest first.
@@ -68,7 +71,7 @@ impl Otelcol {
             turns: Semaphore::new(RUNS_MAX),
             samples: Arc::new(Semaphore::new(samples::SAMPLES_MAX)),
             collectors: Mutex::default(),
-            readiness: Mutex::default(),
+            readiness: Memo::new(CACHED_BYTES_MAX),
         }
     }
 

@@ -6,54 +6,105 @@ use parking_lot::Mutex;
 
 use crate::digest::Digest;
 
-/// Results by the digest of their input. It has two generations, so a result that is in use survives when it fills up.
+/// Results by the digest of their input. When it is full, the least recently used ones are evicted.
 pub struct Memo<T> {
     weight_max: usize,
-    generations: Mutex<Generations<T>>,
+    state: Mutex<State<T>>,
 }
 
-struct Generations<T> {
-    young: BTreeMap<Digest, T>,
-    young_weight: usize,
-    old: BTreeMap<Digest, T>,
+struct State<T> {
+    entries: BTreeMap<Digest, Entry<T>>,
+    /// The keys by [`Entry::used`], so the first is the next to be evicted.
+    by_use: BTreeMap<u64, Digest>,
+    uses: u64,
+    weight: usize,
+}
+
+struct Entry<T> {
+    value: T,
+    weight: usize,
+    /// The value of [`State::uses`] at its last use.
+    used: u64,
 }
 
 impl<T: Clone> Memo<T> {
-    /// `weight_max` is in the unit that callers give to [`Memo::get_or`], such as bytes or entries.
+    /// `weight_max` is in the unit of the entries' weights, such as bytes or entries. An entry that is heavier stays
+    /// until the next one is added.
     pub const fn new(weight_max: usize) -> Self {
         Memo {
             weight_max,
-            generations: Mutex::new(Generations {
-                young: BTreeMap::new(),
-                young_weight: 0,
-                old: BTreeMap::new(),
+            state: Mutex::new(State {
+                entries: BTreeMap::new(),
+                by_use: BTreeMap::new(),
+                uses: 0,
+                weight: 0,
             }),
         }
     }
 
-    /// Unlike [`Memo::get_or`], this does not count as a use.
     pub fn get(&self, key: &Digest) -> Option<T> {
-        let known = self.generations.lock();
-        known.young.get(key).or_else(|| known.old.get(key)).cloned()
+        let state = &mut *self.state.lock();
+        let entry = state.entries.get_mut(key)?;
+
+        state.uses += 1;
+        state.by_use.remove(&entry.used);
+        state.by_use.insert(state.uses, *key);
+        entry.used = state.uses;
+        Some(entry.value.clone())
+    }
+
+    pub fn insert(&self, key: Digest, weight: usize, value: T) {
+        let state = &mut *self.state.lock();
+        state.remove(&key);
+        while state.weight + weight > self.weight_max
+            && let Some((_, oldest)) = state.by_use.pop_first()
+        {
+            state.remove(&oldest);
+        }
+
+        state.uses += 1;
+        state.weight += weight;
+        let used = state.uses;
+        state.by_use.insert(used, key);
+        state.entries.insert(
+            key,
+            Entry {
+                value,
+                weight,
+                used,
+            },
+        );
     }
 
     /// `compute` runs without the lock, so two threads may both run it.
     pub fn get_or(&self, key: Digest, weight: usize, compute: impl FnOnce() -> T) -> T {
-        let mut known = self.generations.lock();
-        if let Some(value) = known.young.get(&key) {
-            return value.clone();
+        self.get(&key).unwrap_or_else(|| {
+            let value = compute();
+            self.insert(key, weight, value.clone());
+            value
+        })
+    }
+
+    /// Like [`Memo::get_or`], but `compute` also returns the weight, and can fail. A failure is not remembered.
+    pub fn try_get_or(
+        &self,
+        key: Digest,
+        compute: impl FnOnce() -> Option<(T, usize)>,
+    ) -> Option<T> {
+        self.get(&key).or_else(|| {
+            let (value, weight) = compute()?;
+            self.insert(key, weight, value.clone());
+            Some(value)
+        })
+    }
+}
+
+impl<T> State<T> {
+    fn remove(&mut self, key: &Digest) {
+        if let Some(entry) = self.entries.remove(key) {
+            self.by_use.remove(&entry.used);
+            self.weight -= entry.weight;
         }
-        let old = known.old.remove(&key);
-        drop(known);
-        let value = old.unwrap_or_else(compute);
-        let mut known = self.generations.lock();
-        if known.young_weight + weight > self.weight_max / 2 {
-            known.old = std::mem::take(&mut known.young);
-            known.young_weight = 0;
-        }
-        known.young_weight += weight;
-        known.young.insert(key, value.clone());
-        value
     }
 }
 
@@ -61,15 +112,40 @@ impl<T: Clone> Memo<T> {
 mod tests {
     use super::*;
 
+    fn key(number: u8) -> Digest {
+        Digest::from_bytes([number; 32])
+    }
+
     #[test]
     fn a_result_in_use_stays_and_the_others_make_room() {
-        let (memo, key) = (Memo::new(8), |it| Digest::from_bytes([it; 32]));
+        let memo = Memo::new(8);
         for other in 1..100 {
             assert_eq!(memo.get_or(key(0), 1, || other), 1);
             assert_eq!(memo.get_or(key(other), 1, || other), other);
-            let known = memo.generations.lock();
-            assert!(known.young.len() + known.old.len() <= 8);
         }
-        assert_eq!([1, 99].map(|it| memo.get(&key(it))), [None, Some(99)]);
+
+        let kept = Vec::from_iter((0..100).filter(|it| memo.get(&key(*it)).is_some()));
+        assert_eq!(kept, [0, 93, 94, 95, 96, 97, 98, 99]);
+    }
+
+    #[test]
+    fn a_replaced_entry_counts_once_and_a_heavy_one_evicts_several() {
+        let memo = Memo::new(8);
+        for number in [1, 2, 2, 3, 4] {
+            memo.insert(key(number), 2, number);
+        }
+        assert_eq!(memo.get(&key(1)), Some(1));
+
+        memo.insert(key(5), 4, 5);
+        let kept = [1, 2, 3, 4, 5].map(|it| memo.get(&key(it)).is_some());
+        assert_eq!(kept, [true, false, false, true, true]);
+    }
+
+    #[test]
+    fn a_failure_is_not_remembered() {
+        let memo = Memo::new(8);
+        assert_eq!(memo.try_get_or(key(0), || None), None);
+        assert_eq!(memo.try_get_or(key(0), || Some((1, 1))), Some(1));
+        assert_eq!(memo.try_get_or(key(0), || None), Some(1));
     }
 }

@@ -8,18 +8,17 @@ use leaktest::Rig;
 use otelconfig::family::ConfigMap;
 use otelconfig::leak_test::LeakTest;
 use primitives::digest::Digest;
+use primitives::memo::Memo;
 use prost::Message;
 use proto::api::LeakTestResult;
-use tokio::sync::Mutex;
 
-use super::cache::Cache;
-use super::{Binary, Otelcol};
+use super::{Binary, CACHED_BYTES_MAX, Otelcol};
 
 pub struct Tester {
     /// Its concurrency limit is separate from validation's, so that a large preview does not hold up an apply.
     otelcol: Otelcol,
     /// Results by binary, rig and tests.
-    cache: Mutex<Cache<Vec<LeakTestResult>>>,
+    cache: Memo<Vec<LeakTestResult>>,
 }
 
 impl Tester {
@@ -27,7 +26,7 @@ impl Tester {
     pub fn of(binaries: &[Binary], candidates: &[Binary]) -> Option<Arc<dyn LeakTester>> {
         let tester = Tester {
             otelcol: Otelcol::new(binaries.to_vec(), candidates.to_vec()),
-            cache: Mutex::default(),
+            cache: Memo::new(CACHED_BYTES_MAX),
         };
         (!tester.otelcol.is_empty()).then(|| Arc::new(tester) as _)
     }
@@ -44,26 +43,21 @@ impl Tester {
         // Keyed by the rig, so that families which differ only in receivers' and exporters' settings share one run.
         let inputs = format!("{:?}", (&collector.identity, &rig, tests));
         let key = Digest::of("leak test cache", &[inputs.as_bytes()]);
-        if let Some(results) = self.cached(&key).await {
+        if let Some(results) = self.cache.get(&key) {
             return Ok(results);
         }
         let _turn = self.otelcol.turn().await;
         // The same run may have finished during the wait.
-        if let Some(results) = self.cached(&key).await {
+        if let Some(results) = self.cache.get(&key) {
             return Ok(results);
         }
         super::runs::charge()?;
         let run = leaktest::run(&collector, &rig, tests).await;
         if run.is_repeatable {
             let bytes = run.results.iter().map(Message::encoded_len).sum();
-            let mut cache = self.cache.lock().await;
-            cache.insert(key, run.results.clone(), bytes);
+            self.cache.insert(key, bytes, run.results.clone());
         }
         Ok(run.results)
-    }
-
-    async fn cached(&self, key: &Digest) -> Option<Vec<LeakTestResult>> {
-        self.cache.lock().await.get(key).cloned()
     }
 }
 

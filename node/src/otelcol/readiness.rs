@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use leaktest::{Candidate, Collector, Outcome};
 use primitives::digest::Digest;
+use primitives::memo::Memo;
 use prost::Message;
 use proto::api::{Readiness, StableConfig, TestedBinary};
 
-use super::cache::Cache;
 use super::{Binary, Otelcol};
 
 /// After this, a call starts no more collectors.
@@ -19,7 +19,7 @@ const UNKNOWN_KEPT: Duration = Duration::from_mins(10);
 /// What a cache entry takes without its texts.
 const ENTRY_BYTES: usize = 128;
 
-pub(super) type Outcomes = Cache<(Instant, Outcome)>;
+pub(super) type Outcomes = Memo<(Instant, Outcome)>;
 
 /// One call's use of one binary.
 pub struct Check<'a> {
@@ -54,10 +54,10 @@ impl Check<'_> {
         };
         let parts = [self.binary().sha256.as_bytes(), &inputs.encode_to_vec()];
         let key = Digest::of("readiness cache", &parts);
-        if let Some((at, outcome)) = self.otelcol.readiness.lock().await.get(&key)
+        if let Some((at, outcome)) = self.otelcol.readiness.get(&key)
             && (outcome.readiness != Readiness::Unknown || at.elapsed() < UNKNOWN_KEPT)
         {
-            return outcome.clone();
+            return outcome;
         }
         let (candidate, deadline) = match &mut self.started {
             Some(started) => started,
@@ -73,8 +73,8 @@ impl Check<'_> {
         let outcome = candidate.check(config).await;
         let texts = outcome.deprecations.iter().chain([&outcome.message]);
         let bytes = ENTRY_BYTES + texts.map(String::len).sum::<usize>();
-        let mut cache = self.otelcol.readiness.lock().await;
-        cache.insert(key, (Instant::now(), outcome.clone()), bytes);
+        let entry = (Instant::now(), outcome.clone());
+        self.otelcol.readiness.insert(key, bytes, entry);
         outcome
     }
 }

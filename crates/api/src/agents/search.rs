@@ -1,31 +1,23 @@
 //! Narrows a selection of agents by their effective configs.
 
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use otelconfig::search::{Search, Topology};
-use parking_lot::{Mutex, MutexGuard};
 use partition::Partition;
 use partition::client::configs;
+use primitives::memo::Memo;
 use proto::api;
 use proto::uid::Uid;
 use state::catalog::{Catalog, Selection};
 use tonic::Status;
 
-/// The cache starts again when the configs behind it, as they were reported, exceed this.
-const CACHED_BYTES_MAX: u64 = 256 << 20;
-
 /// Agents can report new configs while the known ones are parsed.
 const ROUNDS_MAX: usize = 3;
 
 /// Topologies by the addresses of their contents, so all partitions of a process can share them.
-static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
-
-#[derive(Default)]
-struct Cache {
-    topologies: HashMap<Arc<str>, Option<Arc<Topology>>>,
-    bytes: u64,
-}
+/// Each is weighted by the bytes of its config, as that was reported.
+static TOPOLOGIES: Memo<Option<Arc<Topology>>> = Memo::new(256 << 20);
 
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct ConfigFilter {
@@ -79,7 +71,7 @@ impl ConfigFilter {
             select(&partition.catalog()).with_config(note, None);
             let mut has_parsed = false;
             for (key, example) in unread {
-                let cached = cache().topologies.get(&key).cloned();
+                let cached = TOPOLOGIES.get(&configs::digest(&key));
                 has_parsed |= cached.is_none();
                 if let Some(topology) = cached.or_else(|| topology(partition, &key, example)) {
                     by_config.insert(key, topology.and_then(|it| self.search.matches(&it)));
@@ -128,25 +120,15 @@ pub(super) fn cached_topology(
     key: &Arc<str>,
     example: Uid,
 ) -> Option<Arc<Topology>> {
-    let cached = cache().topologies.get(key).cloned();
-    cached.or_else(|| topology(partition, key, example))?
+    topology(partition, key, example)?
 }
 
 /// `None` if `example` no longer has the config with this `key`. The inner `None`: the config has no topology.
 fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Option<Arc<Topology>>> {
-    let configs::Parsed { config, bytes } = configs::parsed(partition, key, example)?;
-    let topology = config.and_then(|it| Topology::of(&it)).map(Arc::new);
-    let mut cache = cache();
-    if cache.bytes + bytes > CACHED_BYTES_MAX {
-        *cache = Cache::default();
-    }
-    cache.bytes += bytes;
-    cache.topologies.insert(key.clone(), topology.clone());
-    Some(topology)
-}
-
-fn cache() -> MutexGuard<'static, Cache> {
-    CACHE.lock()
+    TOPOLOGIES.try_get_or(configs::digest(key), || {
+        let configs::Parsed { config, bytes } = configs::parsed(partition, key, example)?;
+        Some((config.and_then(|it| Topology::of(&it)).map(Arc::new), bytes))
+    })
 }
 
 #[cfg(test)]

@@ -6,31 +6,23 @@ use std::sync::{Arc, OnceLock};
 
 use otelconfig::gaps::{Demand, Verdict};
 use otelconfig::value::Value;
-use parking_lot::{Mutex, MutexGuard};
 use partition::Partition;
 use partition::client::configs;
 use primitives::digest::Digest;
+use primitives::memo::Memo;
 use proto::uid::Uid;
 use state::inventory::{Columns, Row};
 
-/// The cache starts again when it exceeds this.
 const CACHED_BYTES_MAX: usize = 64 << 20;
+/// The memory of a cache entry without its verdicts.
+const ENTRY_BYTES: usize = 128;
 /// The memory of a cached verdict or sentence, without its text.
 const OVERHEAD_BYTES: usize = 64;
 /// Agents can report new configs while a scan reads the known ones. After this many rounds, those count as unknown.
 const ROUNDS_MAX: usize = 3;
 
-/// Keyed by content, so every partition of a process can share it, and a hit changes no result.
-static CACHE: Mutex<Cache> = Mutex::new(Cache {
-    verdicts: BTreeMap::new(),
-    bytes: 0,
-});
-
-struct Cache {
-    /// By the demands and the config.
-    verdicts: BTreeMap<(Digest, Arc<str>), Arc<[Verdict]>>,
-    bytes: usize,
-}
+/// Keyed by the demands and the config's content, so every partition of a process can share it.
+static CACHE: Memo<Arc<[Verdict]>> = Memo::new(CACHED_BYTES_MAX);
 
 type Judging<'a> = Box<dyn Fn(&Value) -> Verdict + 'a>;
 
@@ -103,10 +95,14 @@ impl<'a> Judge<'a> {
         key: &Arc<str>,
         read: impl FnOnce() -> Option<V>,
     ) -> Option<Arc<[Verdict]>> {
-        let key = (self.digest, key.clone());
-        if let Some(cached) = cache().verdicts.get(&key) {
-            return Some(cached.clone());
+        let key = Digest::of(
+            "muster.verdicts.v1",
+            &[self.digest.as_bytes(), key.as_bytes()],
+        );
+        if let Some(cached) = CACHE.get(&key) {
+            return Some(cached);
         }
+
         let config = read()?;
         let prepare = |demand: &&'a Demand| {
             Box::new(demand.judge(|text| proto::yaml::parse(text).ok())) as Judging<'a>
@@ -118,13 +114,9 @@ impl<'a> Judge<'a> {
             .iter()
             .map(|judge| judge(config.borrow()))
             .collect();
-        let bytes = OVERHEAD_BYTES + key.1.len() + verdicts.iter().map(size).sum::<usize>();
-        let mut cache = cache();
-        if cache.bytes + bytes > CACHED_BYTES_MAX {
-            (cache.verdicts, cache.bytes) = Default::default();
-        }
-        cache.bytes += bytes;
-        cache.verdicts.insert(key, verdicts.clone());
+
+        let bytes = ENTRY_BYTES + verdicts.iter().map(size).sum::<usize>();
+        CACHE.insert(key, bytes, verdicts.clone());
         Some(verdicts)
     }
 
@@ -189,8 +181,4 @@ fn size(verdict: &Verdict) -> usize {
         .chain([verdict.detail()])
         .map(|it| OVERHEAD_BYTES + it.len())
         .sum()
-}
-
-fn cache() -> MutexGuard<'static, Cache> {
-    CACHE.lock()
 }

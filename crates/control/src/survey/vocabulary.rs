@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use otelconfig::model::{Kind, type_of};
 use otelconfig::value::Value;
-use parking_lot::Mutex;
 use partition::Partition;
-use partition::client::Query;
+use partition::client::{Query, configs};
+use primitives::memo::Memo;
 use primitives::selector::Selector;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
@@ -23,13 +23,11 @@ const SETTINGS_MAX: usize = 1_000;
 const ALL_SETTINGS_MAX: usize = 20_000;
 const NAME_BYTES_MAX: usize = 64;
 const DEPTH_MAX: usize = 5;
-/// The cache starts again when it holds this many settings, which take about 20 MiB.
+/// The cache holds this many settings, which take about 20 MiB.
 const CACHED_SETTINGS_MAX: usize = 200_000;
 
-/// By the key of the effective config, so every partition of a process can share it. The number counts the settings.
-static CACHE: Mutex<Cache> = Mutex::new((BTreeMap::new(), 0));
-
-type Cache = (BTreeMap<Arc<str>, Arc<Settings>>, usize);
+/// By the key of the effective config, so every partition of a process can share it.
+static CACHE: Memo<Arc<Settings>> = Memo::new(CACHED_SETTINGS_MAX);
 
 /// A kind of component and its type, such as the processor `batch`.
 pub type Component = (Kind, String);
@@ -232,7 +230,7 @@ impl Query for ListSettings {
         }
         let mut all = Settings::default();
         for (key, example) in configs {
-            if let Some(found) = cached(partition, key, example) {
+            if let Some(found) = cached(partition, &key, example) {
                 all.merge(&found);
             }
         }
@@ -240,17 +238,11 @@ impl Query for ListSettings {
     }
 }
 
-fn cached(partition: &Partition, key: Arc<str>, example: Uid) -> Option<Arc<Settings>> {
-    if let Some(found) = CACHE.lock().0.get(&key) {
-        return Some(found.clone());
-    }
-    let config = partition::client::configs::parsed(partition, &key, example)?.config?;
-    let settings = Arc::new(Settings::of(&config));
-    let mut cache = CACHE.lock();
-    if cache.1 >= CACHED_SETTINGS_MAX {
-        *cache = Cache::default();
-    }
-    cache.1 += settings.count + 1;
-    cache.0.insert(key, settings.clone());
-    Some(settings)
+fn cached(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Arc<Settings>> {
+    CACHE.try_get_or(configs::digest(key), || {
+        let config = configs::parsed(partition, key, example)?.config?;
+        let settings = Settings::of(&config);
+        let weight = settings.count + 1;
+        Some((Arc::new(settings), weight))
+    })
 }

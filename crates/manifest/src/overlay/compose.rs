@@ -270,7 +270,7 @@ fn add_cached_file<'o>(
     let forms = Vec::from_iter(overlays.iter().map(|(form, _)| *form));
     add_file(config, &forms)?;
     if let Some(file) = config.get(FILE) {
-        COMPOSED.get_or(key, weight, || files::of(&file.body, &file.content_type));
+        COMPOSED.insert(key, weight, files::of(&file.body, &file.content_type));
     }
     Ok(())
 }

@@ -1,10 +1,10 @@
 //! Parsed effective configs, for searches, compliance, previews and the editor.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use otelconfig::value::Value;
-use parking_lot::Mutex;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use proto::store::{self, EffectiveFile};
 use proto::uid::Uid;
 use state::inventory::effective_key;
@@ -13,21 +13,26 @@ use super::Query;
 use super::agents::{GetBody, GetRecord, searchable_config};
 use crate::Partition;
 
-/// The cache starts again when its configs, as they were reported, exceed this. Parsed, they are several times as large.
-const BYTES_MAX: u64 = 8 << 20;
+/// The size of the cached configs, as they were reported. Parsed, they are several times as large.
+const BYTES_MAX: usize = 8 << 20;
 
 /// What a small config counts as, so that the number of entries is limited too.
-const ENTRY_BYTES_MIN: u64 = 8 << 10;
+const ENTRY_BYTES_MIN: usize = 8 << 10;
 
 /// Keyed by content, so every partition of a process can share it.
-static CACHE: Mutex<(BTreeMap<Arc<str>, Parsed>, u64)> = Mutex::new((BTreeMap::new(), 0));
+static CACHE: Memo<Parsed> = Memo::new(BYTES_MAX);
 
 #[derive(Clone)]
 pub struct Parsed {
     /// The same for all agents that share it, and without secrets. `None` if it cannot be read.
     pub config: Option<Arc<Value>>,
     /// What it counts as in a cache.
-    pub bytes: u64,
+    pub bytes: usize,
+}
+
+/// The key under which a [`Memo`] holds a result for the effective config with this `key`.
+pub fn digest(key: &str) -> Digest {
+    Digest::of("muster.effective-key.v1", &[key.as_bytes()])
 }
 
 /// The config with this `key`, from the record of an agent that had it. `None` if that agent has another by now, or if the
@@ -35,8 +40,8 @@ pub struct Parsed {
 ///
 /// Hold no lock, since this can parse a config.
 pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Parsed> {
-    if let Some(cached) = CACHE.lock().0.get(key) {
-        return Some(cached.clone());
+    if let Some(cached) = CACHE.get(&digest(key)) {
+        return Some(cached);
     }
     let (_, agent) = GetRecord(example).run(partition).ok()??;
     if *effective_key(&agent) != **key {
@@ -47,15 +52,15 @@ pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Par
 
 /// As [`parsed`], for a caller that has the agent's record.
 pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<Parsed> {
-    let key: Arc<str> = effective_key(agent).into();
-    if let Some(cached) = CACHE.lock().0.get(&key) {
-        return Some(cached.clone());
+    let key = digest(&effective_key(agent));
+    if let Some(cached) = CACHE.get(&key) {
+        return Some(cached);
     }
 
     let files = agent.effective.iter().flat_map(|it| &it.files);
     let parsed = Parsed {
         config: searchable_config(partition, agent).map(Arc::new),
-        bytes: (files.clone().map(|it| it.size).sum::<u64>()).max(ENTRY_BYTES_MIN),
+        bytes: ENTRY_BYTES_MIN.max(files.clone().map(|it| it.size as usize).sum()),
     };
     let is_missing = |file: &EffectiveFile| {
         !file.body.is_empty() && !matches!(GetBody(file.body.clone()).run(partition), Ok(Some(_)))
@@ -64,11 +69,6 @@ pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<P
         return None;
     }
 
-    let (configs, bytes) = &mut *CACHE.lock();
-    if *bytes + parsed.bytes > BYTES_MAX {
-        (*configs, *bytes) = Default::default();
-    }
-    *bytes += parsed.bytes;
-    configs.insert(key, parsed.clone());
+    CACHE.insert(key, parsed.bytes, parsed.clone());
     Some(parsed)
 }

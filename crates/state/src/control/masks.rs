@@ -1,6 +1,6 @@
 //! The secret values of stored revisions, for hiding them in rendered configs and in what agents report.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
@@ -8,6 +8,8 @@ use otelconfig::sensitive::{Finder, keys};
 use otelconfig::value::Value;
 use otelconfig::variables::{Mask, Secrets};
 use parking_lot::Mutex;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use proto::store;
 
 use super::{Documents, overlays, variables};
@@ -16,11 +18,8 @@ use crate::inventory::RecordFacts;
 /// How many of a family's newest revisions an agent may still report values of. Drift is traced as far back.
 const RECENT_MAX: usize = 9;
 
-/// The cache is emptied when it has this many revisions.
-const CACHED_MAX: usize = 4_096;
-
 /// By revision hash, because finding the secrets of 1,000 rows is slow.
-static CACHE: Mutex<BTreeMap<Vec<u8>, Arc<Masks>>> = Mutex::new(BTreeMap::new());
+static CACHE: Memo<Arc<Masks>> = Memo::new(4_096);
 
 /// The kind of text in which secrets are hidden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,11 +36,14 @@ struct Masks {
 }
 
 fn masks(revision: &store::Revision) -> Arc<Masks> {
-    let cache = || CACHE.lock();
-    let hash = revision.hash.as_slice();
-    if let Some(masks) = cache().get(hash) {
-        return masks.clone();
+    let find = || Arc::new(find_masks(revision));
+    match Digest::from_slice(&revision.hash) {
+        Some(hash) => CACHE.get_or(hash, 1, find),
+        None => find(),
     }
+}
+
+fn find_masks(revision: &store::Revision) -> Masks {
     let files = revision.roles.iter().flat_map(|role| role.config.values());
     let configs: Vec<Value> = files
         .flat_map(|it| proto::yaml::parse(&super::files::text(it)))
@@ -49,18 +51,10 @@ fn masks(revision: &store::Revision) -> Arc<Masks> {
     let mut literals = Mask::default();
     (configs.iter()).for_each(|config| literals.extend(&Mask::of_literals(config)));
     let variables = variables::of(revision).map(|it| Mask::of(&it, &Secrets::of(&configs)));
-    let masks = Arc::new(Masks {
+    Masks {
         variables: variables.unwrap_or_default(),
         literals,
-    });
-    if !hash.is_empty() {
-        let mut cache = cache();
-        if cache.len() >= CACHED_MAX {
-            cache.clear();
-        }
-        cache.insert(hash.to_vec(), masks.clone());
     }
-    masks
 }
 
 /// The values of the revision's secret variables.

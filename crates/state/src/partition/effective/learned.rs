@@ -44,9 +44,11 @@ impl Learned {
         filled: Digest,
         make: impl FnOnce() -> Option<(Redacted, Write)>,
     ) -> Option<(Redacted, Write)> {
-        let body = self.bodies.get(&filled).or_else(make)?;
-        let bytes = size_of_val(&body) + body.1.value.len();
-        Some(self.bodies.get_or(filled, bytes, || body))
+        self.bodies.try_get_or(filled, || {
+            let body = make()?;
+            let bytes = size_of_val(&body) + body.1.value.len();
+            Some((body, bytes))
+        })
     }
 
     /// How a delivery compares with an effective config, given the digest that the config has without own texts.
