@@ -1,56 +1,34 @@
-//! The parts of the page that are particular to an overlay: the verdict, the overlay's text, its tests and its families.
+//! The page of an overlay's rollout, and the sentences of its verdict.
 
-use std::fmt::{self, Write};
-
+use askama::Template;
 use primitives::wording::{plural, thousands};
 
-use super::{HASH_DIGITS, Text};
-use crate::certificate::document::{Kind, Statement};
+use super::filters;
+use crate::certificate::document::{Document, Statement};
 use crate::certificate::overlay::{
-    Counts, EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, Records,
-    SKIPPED, Test, UPDATED,
+    EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, Records, SKIPPED,
+    Test, UPDATED,
 };
-use crate::certificate::verdict::{self as stated, ALLOWED, NEVER_CONNECTED, is_warning};
+use crate::certificate::verdict::{self as stated, ALLOWED};
 
-pub(super) fn verdict(out: &mut String, statement: &Statement, overlay: &Overlay) -> fmt::Result {
-    let name = statement.family.trim_start_matches("overlay/");
-    let (name, version) = (Text(name), statement.revision);
-    writeln!(
-        out,
-        "<title>Overlay certificate: {name} version {version}</title>\n<h1>Overlay certificate: {name}, version {version}</h1>"
-    )?;
-    let coverage = headline(statement, overlay);
-    match stated::of_caveats(&statement.caveats) {
-        Some((protection, sentence)) => writeln!(
-            out,
-            "<div class=\"verdict {}\">\n<p><b>{}.</b></p>\n<ul>\n<li>{coverage}\n<li>Not covered: {NEVER_CONNECTED}.\n<li>Allowed: {}.",
-            stated::name(protection),
-            Text(sentence),
-            Text(&allowed(statement)),
-        )?,
-        None => writeln!(
-            out,
-            "<div class=\"verdict\">\n<p><b>{coverage}</b></p>\n<ul>"
-        )?,
+#[derive(Template)]
+#[template(path = "certificate/overlay.html")]
+pub(super) struct OverlayPage<'a> {
+    pub document: &'a Document,
+    pub statement: &'a Statement,
+    pub overlay: &'a Overlay,
+}
+
+impl OverlayPage<'_> {
+    /// The name of the protection and its sentence. Only an overlay for sensitive data has them.
+    fn verdict(&self) -> Option<(&'static str, &str)> {
+        let (protection, sentence) = stated::of_caveats(&self.statement.caveats)?;
+        Some((stated::name(protection), sentence))
     }
-    for sentence in findings(statement, overlay) {
-        writeln!(out, "<li>{}", Text(&sentence))?;
-    }
-    if statement.exceptions > 0 {
-        writeln!(
-            out,
-            "<li><a href=\"#agents\">The exceptions</a> are listed by name, each with its reason."
-        )?;
-    }
-    writeln!(
-        out,
-        "</ul>\n</div>\n<p>An overlay is a change to the telemetry collectors of many teams. Each collector is an <i>agent</i>, and a <i>family</i> is a group of agents that one team configures. This page states what the agents themselves had reported at {}. It says nothing about earlier or later times, or about collectors that Muster does not know.</p>",
-        Text(&statement.observed_at)
-    )
 }
 
 fn allowed(statement: &Statement) -> String {
-    let allowed = statement.caveats.iter().filter(|it| it.kind == ALLOWED);
+    let allowed = statement.caveats_of(ALLOWED).into_iter();
     let texts = Vec::from_iter(allowed.map(|it| it.detail.as_str()));
     match texts.is_empty() {
         true => "nothing".to_owned(),
@@ -75,8 +53,7 @@ fn headline(statement: &Statement, overlay: &Overlay) -> String {
         .as_ref()
         .is_some_and(|it| it.total.examined > 0);
     let is_tested = overlay.removal || is_counted || overlay.tests_with(PASSED) > 0;
-    let is_whole = statement.agents == statement.members
-        && !statement.caveats.iter().any(|it| is_warning(&it.kind));
+    let is_whole = statement.agents == statement.members && statement.warnings().is_empty();
     match statement.exceptions {
         0 if !is_tested => format!("{claim}. Its effect on data was not verified."),
         0 if is_whole => format!("{claim}."),
@@ -140,139 +117,36 @@ fn counts<'a>(counts: impl IntoIterator<Item = (u64, &'a str)>) -> Option<String
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-pub(super) fn details(out: &mut String, overlay: &Overlay) -> fmt::Result {
-    if !overlay.removal {
-        writeln!(out, "<h2>The overlay</h2>\n<pre>")?;
-        for line in overlay.manifest.lines() {
-            writeln!(out, "{}", Text(line))?;
-        }
-        writeln!(out, "</pre>")?;
-    }
-    overlay.counts.iter().try_for_each(|it| traffic(out, it))?;
-    if !overlay.tests.is_empty() {
-        writeln!(
-            out,
-            "<h2>Leak tests</h2>\n<p>A test runs a collector with a family's processors, puts one value into each text field of generated records, and checks whether it reaches an exporter. A pass holds for that value and that binary. It does not show that all data of its kind is masked.</p>"
-        )?;
-        overlay.tests.iter().try_for_each(|it| test(out, it))?;
-    }
-    families(out, overlay)
+fn by_pattern(records: &Records) -> String {
+    let patterns = records.patterns.iter();
+    counts(patterns.map(|(name, matched)| (*matched, name.as_str()))).unwrap_or_default()
 }
 
-fn traffic(out: &mut String, counts: &Counts) -> fmt::Result {
-    writeln!(
-        out,
-        "<h2>Live traffic</h2>\n<p>Each collector examined the records that reached its exporters, after all processors, and reported how many matched a pattern: {}. Nothing is claimed for other records.</p>\n<table>\n<tr><th>Family<th>Examined<th>Matched<th>By pattern<th>Agents leaking<th>Agents not verified",
-        Text(&counts.summary())
-    )?;
-    for (family, records) in &counts.families {
-        let patterns = records.patterns.iter();
-        let patterns = self::counts(patterns.map(|(name, matched)| (*matched, name.as_str())));
-        writeln!(
-            out,
-            "<tr><td>{}<td>{}<td>{}<td>{}<td>{}<td>{}",
-            Text(if family.is_empty() { "(none)" } else { family }),
-            thousands(records.examined),
-            thousands(records.matched),
-            Text(&patterns.unwrap_or_default()),
-            thousands(records.leaking),
-            thousands(records.not_verified),
-        )?;
-    }
-    writeln!(out, "</table>")
-}
-
-fn test(out: &mut String, test: &Test) -> fmt::Result {
-    writeln!(
-        out,
-        "<h3>Test that <code>{}</code> {}: {}</h3>\n<dl>",
-        Text(&test.value),
-        if test.keeps {
-            "arrives unchanged"
-        } else {
-            "is not exported"
-        },
-        Text(&test.outcome)
-    )?;
+fn tested_roles(test: &Test) -> String {
     let configs = test.configs.iter();
-    let configs: Vec<String> = configs
-        .map(|it| format!("{}/{}", it.family, it.role))
-        .collect();
-    for (name, value) in [
-        ("Result", &test.detail),
-        ("Leaks that the test accepts", &test.accepted.join(", ")),
-        ("Components left out", &test.bypassed.join(", ")),
-        ("Collector", &test.binary),
-        ("Its SHA-256", &test.binary_sha256),
-        ("Defined in", &test.origin),
-        ("Family and role", &configs.join(", ")),
-    ] {
-        if !value.is_empty() {
-            writeln!(out, "<dt>{name}<dd>{}", Text(value))?;
-        }
-    }
-    writeln!(out, "</dl>")
-}
-
-fn families(out: &mut String, overlay: &Overlay) -> fmt::Result {
-    writeln!(
-        out,
-        "<h2>Families</h2>\n<table>\n<tr><th>Family<th>Owner<th>Status<th>Agents in scope<th>Exceptions<th>Revision<th>Revision hash<th>Config hash by role<th>Rollout"
-    )?;
-    let short = |hash| Text(str::get(hash, ..HASH_DIGITS).unwrap_or_default());
-    for family in &overlay.families {
-        let roles = family.roles.iter();
-        let roles: Vec<String> = roles
-            .map(|it| {
-                format!(
-                    "{} <code>{}</code>",
-                    Text(&it.name),
-                    short(&it.delivery_hash)
-                )
-            })
-            .collect();
-        writeln!(
-            out,
-            "<tr><td>{}<td>{}<td>{}<td>{}<td>{}<td>{}<td><code>{}</code><td>{}<td><code>{}</code>",
-            Text(&family.name),
-            Text(&family.owner),
-            Text(&family.status),
-            thousands(family.members),
-            thousands(family.exceptions),
-            family.revision,
-            short(&family.revision_hash),
-            roles.join("<br>"),
-            Text(&family.rollout),
-        )?;
-    }
-    writeln!(out, "</table>")
-}
-
-pub(super) fn section(kind: Kind) -> (&'static str, &'static str) {
-    match kind {
-        Kind::Exception | Kind::LateJoiner => (
-            "Exceptions",
-            "Connected agents in scope for which the change could not be confirmed.",
-        ),
-        Kind::Absent => (
-            "Agents that were not connected",
-            "The status is that of their last report, and confirms nothing about the present.",
-        ),
-        Kind::LeftOut => (
-            "Agents out of scope",
-            "The overlay does not select them or any of their pipelines, they run no collector, or they have an accepted exception.",
-        ),
-        Kind::Member => (
-            "Confirmed agents",
-            "Each reported its family's config as applied. Unless this version removes the overlay, the config that the agent reported as running also has the overlay in every pipeline that it selects.",
-        ),
-    }
+    Vec::from_iter(configs.map(|it| format!("{}/{}", it.family, it.role))).join(", ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::certificate::Page;
     use crate::certificate::overlay::TestedConfig;
+
+    fn page(statement: Statement) -> String {
+        Page::render(&Document {
+            format: String::new(),
+            statement: Statement {
+                overlay: Some(tested(PASSED)),
+                ..statement
+            },
+            merkle_root: String::new(),
+            key_fingerprint: String::new(),
+            signature: String::new(),
+            inclusion: None,
+            agents: vec![],
+        })
+    }
 
     fn tested(outcome: &str) -> Overlay {
         let config = TestedConfig {
@@ -281,7 +155,7 @@ mod tests {
             role: "agent".into(),
         };
         Overlay {
-            manifest: "a: <script>\nb: 2\n".into(),
+            manifest: "a: <script>\nb: \u{202e}2\n".into(),
             tests: vec![Test {
                 outcome: outcome.into(),
                 configs: vec![config],
@@ -313,9 +187,8 @@ mod tests {
 
     #[test]
     fn the_manifest_keeps_its_lines_and_stays_text() {
-        let mut out = String::new();
-        details(&mut out, &tested(PASSED)).unwrap();
-        assert!(out.contains("a: &#60;script&#62;\nb: 2\n"), "{out}");
+        let out = page(Statement::default());
+        assert!(out.contains("a: &#60;script&#62;\nb: \u{fffd}2\n"), "{out}");
     }
 
     #[test]
@@ -329,8 +202,7 @@ mod tests {
             )],
             ..Statement::default()
         };
-        let mut out = String::new();
-        verdict(&mut out, &statement, &tested(PASSED)).unwrap();
+        let out = page(statement);
         assert!(
             out.contains("verdict protected\">\n<p><b>Protected: &#60;3&#62;."),
             "{out}"
