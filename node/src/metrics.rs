@@ -140,7 +140,7 @@ impl Metrics {
         }
 
         let deliveries = match node.leads() {
-            true => node.deliveries(None),
+            true => Some(node.deliveries(None)),
             false => (node.hosted().iter())
                 .map(|replica| CountDeliveries(None).run(replica))
                 .reduce(Deliveries::plus),

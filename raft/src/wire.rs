@@ -60,11 +60,7 @@ pub(crate) struct Ballot {
     pub vote: Option<Vote>,
     #[prost(message, optional, tag = "2")]
     pub last: Option<Position>,
-    /// Set together with `transfer_from`, for voters that run 0.2.0 or older.
-    #[prost(bool, tag = "3")]
-    pub transfer: bool,
-    /// The vote of the leader that handed over to this candidate. Older candidates do not send it, and win with the votes of
-    /// the nodes that the leader has told of the transfer.
+    /// The vote of the leader that handed over to this candidate. Tag 3 is reserved.
     #[prost(message, optional, tag = "4")]
     pub transfer_from: Option<Vote>,
 }
@@ -228,7 +224,6 @@ impl From<&VoteRequest<TypeConfig>> for Ballot {
         Self {
             vote: Some(vote.into()),
             last: position(last_log_id),
-            transfer: leadership_transfer_from.is_some(),
             transfer_from: leadership_transfer_from.as_ref().map(Into::into),
         }
     }
@@ -241,7 +236,6 @@ impl TryFrom<Ballot> for VoteRequest<TypeConfig> {
         let Ballot {
             vote: by,
             last,
-            transfer: _,
             transfer_from: from,
         } = ballot;
         Ok(Self {
@@ -477,19 +471,16 @@ mod tests {
         let ballot = || Ballot {
             vote: Some(vote()),
             last: at(7),
-            transfer: true,
             transfer_from: None,
         };
-        let said = [
-            10, 8, 8, 1, 16, 5, 24, 2, 32, 1, 18, 6, 8, 1, 16, 2, 24, 7, 24, 1,
-        ];
+        let said = [10, 8, 8, 1, 16, 5, 24, 2, 32, 1, 18, 6, 8, 1, 16, 2, 24, 7];
         frozen(
             Ask::Vote(ballot()),
-            &[&[8, 1, 16, 3, 34, 20][..], &said].concat(),
+            &[&[8, 1, 16, 3, 34, 18][..], &said].concat(),
         );
         frozen(
             Ask::PreVote(ballot()),
-            &[&[8, 1, 16, 3, 42, 20][..], &said].concat(),
+            &[&[8, 1, 16, 3, 42, 18][..], &said].concat(),
         );
         let append = Append {
             vote: Some(vote()),

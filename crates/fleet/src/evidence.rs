@@ -81,9 +81,12 @@ pub struct Baseline {
     /// When that process started.
     pub started_ms: u64,
     pub mean: Mean,
-    /// A controller of 0.5.0 cannot decode a sample without these three.
+    /// A controller of 0.6.0 cannot decode a sample without these three. Nothing reads them.
+    #[serde(default)]
     pub items: f64,
+    #[serde(default)]
     pub lag: u32,
+    #[serde(default)]
     pub steady: bool,
 }
 
@@ -95,9 +98,7 @@ pub struct Agent {
     pub progress: Progress,
     /// Oldest first, of any of its processes.
     pub usage: Vec<Usage>,
-    /// `None` from a node of the previous release.
-    #[serde(default)]
-    pub episodes: Option<Episodes>,
+    pub episodes: Episodes,
     /// From when its wave opened.
     #[serde(default)]
     pub known_losses: KnownLosses,
@@ -106,7 +107,7 @@ pub struct Agent {
     /// The IDs of the exporters that it had then, including idle ones.
     #[serde(default)]
     pub exporters: Vec<String>,
-    /// Of its running collector. `None` from a node of the previous release, and if it has too many components.
+    /// Of its running collector. `None` if it has too many components.
     #[serde(default)]
     pub balance: Option<Balance>,
 }

@@ -54,29 +54,42 @@ fn process(started_ms: u64, minutes: &[Usage]) -> Vec<Usage> {
     (0..).zip(minutes).map(timed).collect()
 }
 
+fn episodes(history: &[Usage]) -> Episodes {
+    let mut episodes = Episodes::default();
+    for usage in history {
+        let seconds = usage.to_ms.saturating_sub(usage.from_ms) as f64 / 1000.0;
+        episodes.record(usage, seconds, std::iter::empty());
+    }
+    episodes
+}
+
 /// Known only by its totals, like one with too many components.
 fn member(before: Usage, after: &[Usage]) -> Agent {
     let before = process(0, &[before; 8]);
+    let usage = [before.clone(), process(OFFERED, after)].concat();
     Agent {
         uid: [1; 16],
-        known_losses: known_losses(&Episodes::of_totals(&before).current),
+        known_losses: known_losses(&episodes(&before).current),
         baseline: Baseline::of(&before, 0, OFFERED),
         progress: Progress::Running {
             offered_ms: OFFERED,
             applied_ms: OFFERED,
         },
-        usage: [before, process(OFFERED, after)].concat(),
+        episodes: episodes(&usage),
+        usage,
         ..Agent::default()
     }
 }
 
 fn peer(since_the_offer: &[Usage]) -> Agent {
+    let usage = process(0, &[&[WELL; 8], since_the_offer].concat());
     Agent {
         progress: Progress::Running {
             offered_ms: 0,
             applied_ms: 0,
         },
-        usage: process(0, &[&[WELL; 8], since_the_offer].concat()),
+        episodes: episodes(&usage),
+        usage,
         ..member(WELL, &[])
     }
 }
@@ -282,6 +295,7 @@ fn a_check_that_hears_from_no_member_asks_unless_that_is_accepted_or_it_may_not(
 fn the_old_process_counts_neither_as_the_new_one_nor_as_the_next_baseline() {
     let mut late = member(WELL, &[]);
     late.usage = process(0, &[WELL; 11]);
+    late.episodes = episodes(&late.usage);
     assert_eq!(flow(&wave(vec![late], vec![])).tally.passed, 0);
     let rolled_back = process(0, &[FILTERED; 4]);
     assert_eq!(Baseline::of(&rolled_back, 4 * MINUTE, 5 * MINUTE), None);

@@ -40,10 +40,6 @@ impl Shares {
         });
         declared.collect()
     }
-
-    pub fn names_a_component(&self) -> bool {
-        self.0.keys().any(|it| component(it).is_some())
-    }
 }
 
 /// The share under the first of `keys` that is declared, from 0 to 1.

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto::credential::{Credential, is_credential};
 use proto::edge;
-use proto::token::{ENROLMENT, secret_hash};
+use proto::token::secret_hash;
 
 use super::Cluster;
 use crate::link::{Access, Denied, Operator};
@@ -22,32 +22,20 @@ pub struct Valid {
     enrolments: HashMap<String, edge::Enrolment>,
     /// A list has been received.
     is_told: bool,
-    /// Whether the cluster requires tokens; none if no node has said.
-    required: Option<bool>,
+    /// The cluster requires tokens.
+    required: bool,
 }
 
 impl Valid {
-    /// Returns the state after a node's complete list, or `None` if that list is outdated. An older node's list has no
-    /// log index, and is always accepted.
+    /// Returns the state after a node's complete list, or `None` if that list is outdated.
     fn told(&self, tokens: edge::Tokens) -> Option<Valid> {
-        let at = match tokens.changed {
-            Some(changed) => (tokens.incarnation, changed),
-            None => self.at,
-        };
-        // At the same index, an older node's list lacks rotated secrets, and a node may not yet know that another one
-        // requires tokens.
-        if (at, tokens.required) < (self.at, self.required) && tokens.changed.is_some() {
+        let (at, required) = ((tokens.incarnation, tokens.changed()), tokens.required());
+        // At the same index, a node may not yet know that another one requires tokens.
+        if (at, required) < (self.at, self.required) {
             return None;
         }
-        // An older node lists the enrolment tokens that are not revoked, but not their keys.
-        let enrolments = match tokens.enrolments {
-            Some(told) => told.enrolments,
-            None => {
-                let listed = tokens.tokens.iter().filter(|token| token.kind == ENROLMENT);
-                let known = listed.filter_map(|token| self.enrolments.get(&token.name));
-                known.cloned().collect()
-            }
-        };
+
+        let enrolments = tokens.enrolments.unwrap_or_default().enrolments;
         let enrolments = enrolments.into_iter().map(|it| (it.token.clone(), it));
         let by_hash = tokens
             .tokens
@@ -59,7 +47,7 @@ impl Valid {
             by_hash,
             enrolments: enrolments.collect(),
             is_told: true,
-            required: tokens.required.or(self.required),
+            required,
         })
     }
 }
@@ -139,7 +127,7 @@ impl Access for Tokens {
     }
 
     fn tokens_required(&self) -> bool {
-        self.required || self.cluster.tokens.load().required == Some(true)
+        self.required || self.cluster.tokens.load().required
     }
 
     fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
@@ -209,30 +197,7 @@ mod tests {
         };
         let known = Valid::default().told(says(7, Some(true))).unwrap();
         assert!(known.told(says(7, Some(false))).is_none());
-        assert!(known.told(says(7, None)).is_none());
-        assert_eq!(known.told(says(8, None)).unwrap().required, Some(true));
-        assert_eq!(
-            known.told(says(8, Some(false))).unwrap().required,
-            Some(false)
-        );
-    }
-
-    #[test]
-    fn an_older_node_keeps_credentials_valid_until_it_lists_their_token_no_more() {
-        let mut older = list(0, Some(7), &["hosts"]);
-        older.tokens[0].kind = ENROLMENT.to_owned();
-        let enrolments = vec![edge::Enrolment {
-            token: "hosts".to_owned(),
-            ..edge::Enrolment::default()
-        }];
-        let newer = edge::Tokens {
-            enrolments: Some(edge::Enrolments { enrolments }),
-            ..older.clone()
-        };
-        let known = Valid::default().told(newer).unwrap().told(older).unwrap();
-        assert!(known.enrolments.contains_key("hosts"));
-        let revoked = known.told(list(0, Some(8), &[])).unwrap();
-        assert!(revoked.enrolments.is_empty());
+        assert!(!known.told(says(8, Some(false))).unwrap().required);
     }
 
     #[test]
@@ -254,28 +219,5 @@ mod tests {
         let (old, restored) = (list(0, Some(900), &["admin"]), list(1, Some(5), &["new"]));
         assert_eq!(after(&[old.clone(), restored.clone()]), ["new"]);
         assert_eq!(after(&[restored, old]), ["new"]);
-    }
-
-    #[test]
-    fn a_node_of_an_older_version_is_believed_and_does_not_make_numbers_smaller() {
-        let unnumbered = list(0, None, &["a", "b"]);
-        assert_eq!(
-            after(&[list(1, Some(7), &["a"]), unnumbered.clone()]),
-            ["a", "b"]
-        );
-        let told = [
-            list(1, Some(7), &["a"]),
-            unnumbered.clone(),
-            list(1, Some(6), &["old"]),
-        ];
-        assert_eq!(after(&told), ["a", "b"]);
-        assert_eq!(
-            after(&[
-                list(1, Some(7), &["a"]),
-                unnumbered,
-                list(1, Some(7), &["a"])
-            ]),
-            ["a"]
-        );
     }
 }

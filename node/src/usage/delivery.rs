@@ -16,9 +16,6 @@ use state::inventory::Row;
 
 use crate::local::Node;
 
-/// The first release whose nodes know [`CountDeliveries`] and [`StoppedSources`].
-const FIRST_RELEASE: &str = "0.6.0";
-
 const EXAMPLES_MAX: usize = 5;
 
 /// Agents that are read under one lock, which check-ins need too.
@@ -144,7 +141,7 @@ pub struct Affected {
     pub agents: u64,
     /// Their names.
     pub examples: Vec<String>,
-    /// Of the first example. Both are empty if it is from a node of 0.5.0.
+    /// Of the first example.
     #[serde(default)]
     pub component: String,
     #[serde(default)]
@@ -241,17 +238,9 @@ impl Query for StoppedSources {
 }
 
 impl Node {
-    fn knows_deliveries(&self) -> bool {
-        self.control.read().node_before(FIRST_RELEASE).is_none()
-    }
-
-    /// `None` until every node is upgraded.
-    pub fn deliveries(&self, selector: Option<Selector>) -> Option<Deliveries> {
-        self.knows_deliveries().then(|| {
-            let query = CountDeliveries(selector);
-            self.gather(&query)
-                .fold(Deliveries::default(), Deliveries::plus)
-        })
+    pub fn deliveries(&self, selector: Option<Selector>) -> Deliveries {
+        self.gather(&CountDeliveries(selector))
+            .fold(Deliveries::default(), Deliveries::plus)
     }
 
     /// The agents that lose data or are stalled.
@@ -263,13 +252,9 @@ impl Node {
         roles
     }
 
-    /// By `family/role` and component. Empty until every node is upgraded.
+    /// By `family/role` and component.
     pub fn stopped_sources(&self) -> BTreeMap<(String, String), Affected> {
         let mut all = BTreeMap::<_, Affected>::new();
-        if !self.knows_deliveries() {
-            return all;
-        }
-
         for (owner, sources) in self.gather(&StoppedSources).flatten() {
             for (component, part) in sources {
                 all.entry((owner.clone(), component))

@@ -90,7 +90,6 @@ impl Api {
             }
         }
         Ok(Filter {
-            // An older node ignores `validated`. With this condition set, it matches no agents instead of all.
             condition: Some(UNVALIDATED),
             validated,
             ..Filter::new(selector, text, "")?

@@ -246,7 +246,7 @@ impl Api {
         let config = search::result(
             query.config.as_ref(),
             parts.iter().map(|it| it.unknown_configs),
-        )?;
+        );
         let parts = parts.into_iter().map(|part| (part.values, part.counts));
         let (values, mut counts): (Vec<_>, Vec<_>) = parts.unzip();
         merge(&values, &mut counts);

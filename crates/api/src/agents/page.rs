@@ -237,7 +237,7 @@ impl Api {
         let config = search::result(
             scan.config.as_ref(),
             replies.iter().flatten().map(|it| it.unknown_configs),
-        )?;
+        );
         let (found, partitions) = scan.merge(replies);
         if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
             return Err(Status::invalid_argument(format!(

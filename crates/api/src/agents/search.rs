@@ -26,7 +26,7 @@ pub(super) struct ConfigFilter {
     unknown: bool,
 }
 
-/// The agents that a search had no answer for. `None` from a node whose release ignores the search.
+/// The agents that a search had no answer for. `None` without a search.
 pub(super) type Unknown = Option<u64>;
 
 impl ConfigFilter {
@@ -100,18 +100,13 @@ pub(super) fn narrow(
     (selection, Some(unjudged))
 }
 
-/// Adds up the partitions' replies. An older node has replied with all of its agents, so the search must fail.
+/// Adds up the partitions' replies.
 pub(super) fn result(
     filter: Option<&ConfigFilter>,
     replies: impl IntoIterator<Item = Unknown>,
-) -> Result<Option<api::ConfigSearchResult>, Status> {
-    match (filter, replies.into_iter().sum::<Unknown>()) {
-        (None, _) => Ok(None),
-        (Some(_), Some(unknown)) => Ok(Some(api::ConfigSearchResult { unknown })),
-        (Some(_), None) => Err(Status::failed_precondition(
-            "a node runs a release without config search: finish the upgrade, which `muster cluster status` shows",
-        )),
-    }
+) -> Option<api::ConfigSearchResult> {
+    let unknown = replies.into_iter().flatten().sum();
+    filter.map(|_| api::ConfigSearchResult { unknown })
 }
 
 /// `None` if the config is unknown. Hold no lock, since this can parse it.
@@ -129,30 +124,4 @@ fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Optio
         let configs::Parsed { config, bytes } = configs::parsed(partition, key, example)?;
         Some((config.and_then(|it| Topology::of(&it)).map(Arc::new), bytes))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_search_fails_if_a_node_has_ignored_it() {
-        let request = api::ConfigSearch {
-            pipeline: "logs".into(),
-            ..Default::default()
-        };
-        let filter = ConfigFilter::parse(Some(&request)).unwrap();
-        assert_eq!(
-            result(filter.as_ref(), [Some(1), Some(2)])
-                .unwrap()
-                .unwrap()
-                .unknown,
-            3
-        );
-        assert_eq!(
-            result(filter.as_ref(), [Some(1), None]).unwrap_err().code(),
-            tonic::Code::FailedPrecondition
-        );
-        assert_eq!(result(None, [None]).unwrap(), None);
-    }
 }

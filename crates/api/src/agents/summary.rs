@@ -21,7 +21,7 @@ use crate::{Api, selector};
 
 const VERSIONS_MAX: usize = 100;
 
-/// As [`Tallies`], for the agents that match. It is a query of its own because a node of 0.5.0 would ignore a new field.
+/// As [`Tallies`], for the agents that match.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct MatchingTallies(Selector);
 
@@ -63,30 +63,22 @@ impl Api {
         let deliveries = self.node.deliveries(selector.clone());
         let tallies: Vec<Tally> = match selector {
             None => Vec::from_iter(self.node.gather(&Tallies { family: None }).flatten()),
-            Some(selector) if deliveries.is_some() => {
+            Some(selector) => {
                 Vec::from_iter(self.node.gather(&MatchingTallies(selector)).flatten())
-            }
-            Some(_) => {
-                return Err(Status::failed_precondition(
-                    "a summary of a team or a selector needs 0.6.0 on every node: finish the upgrade first",
-                ));
             }
         };
 
-        let troubled: Vec<_> = match deliveries {
-            Some(counts) => counts.filters().collect(),
-            None => {
-                let losing = self.node.losing_data().values().map(|it| it.agents).sum();
-                vec![(DeliveryFilter::LosingData, losing)]
-            }
-        };
-        let states = deliveries.into_iter().flat_map(|it| it.states());
+        let troubled = Vec::from_iter(deliveries.filters());
         let count = |(state, agents)| fleet_summary::DeliveryCount {
             state: api_state(state).into(),
             agents,
         };
         Ok(api::FleetSummary {
-            delivery: states.filter(|it| it.1 > 0).map(count).collect(),
+            delivery: deliveries
+                .states()
+                .filter(|it| it.1 > 0)
+                .map(count)
+                .collect(),
             ..self.add_up(tallies, &troubled)
         })
     }

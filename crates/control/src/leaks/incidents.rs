@@ -3,7 +3,6 @@
 use fleet::protection::Protection;
 use fleet::protection::incident::Incident;
 use fleet::protection::period::{Extent, Summary};
-use otelconfig::gaps::Cause;
 use otelconfig::overlay::qualified;
 use otelconfig::sensitive::gap::Gap;
 use partition::chain;
@@ -47,24 +46,6 @@ pub(super) fn complete(report: &mut Report, summary: &Summary, request: &Request
         }
     }
     report.incidents.extend(missing);
-
-    // A node of 0.5.0 replies with its leaks, but with no incident.
-    if summary.leakers > 0
-        && report
-            .incidents
-            .iter()
-            .all(|it| it.protection != Protection::Exposed)
-    {
-        report.incidents.push(Incident {
-            protection: Protection::Exposed,
-            cause: Cause::Leaking.name().to_owned(),
-            from_s: summary.last_match_s,
-            to_s: summary.last_match_s,
-            records: summary.leaked,
-            has_unnamed: true,
-            ..Incident::default()
-        });
-    }
 
     let has_unknown = summary.masks && summary.has_unknown_time();
     report

@@ -34,7 +34,7 @@ pub(crate) struct LostAgent {
     pub is_replaced: bool,
 }
 
-/// A partition that does not respond, such as one of the previous release, has neither lost agents nor successors.
+/// A partition that does not respond has neither lost agents nor successors.
 pub(crate) fn read(cx: &Context, query: &LostAgents) -> Vec<LostAgent> {
     let (found, _) = cx.partial(|| {
         let mut found = Vec::new();

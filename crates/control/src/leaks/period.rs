@@ -61,7 +61,6 @@ impl Report {
         Report {
             timeline,
             partitions: 1,
-            has_grades: true,
             ..Report::default()
         }
     }

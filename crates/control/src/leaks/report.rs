@@ -44,9 +44,6 @@ pub struct Report {
     /// Counts for the time after this are still to arrive.
     #[serde(default)]
     pub(super) complete_s: Option<u64>,
-    /// Always true. Without it, a node of 0.5.0 would grade the gaps a second time.
-    #[serde(default)]
-    pub(super) has_grades: bool,
     /// The gaps of whole partitions.
     #[serde(default)]
     pub(super) graded: Graded,

@@ -341,7 +341,7 @@ struct Survey {
     targets: BTreeMap<String, Vec<Target>>,
     /// The families that manage agents.
     active: BTreeSet<String>,
-    /// Unset by an older node, which could not read a reply with [`Cause::ReportOnly`].
+    /// Always true. Without it, a node of 0.6.0 takes a report-only agent for an unassigned one.
     #[serde(default)]
     knows_report_only: bool,
 }
@@ -355,8 +355,8 @@ struct Counted {
 partition::client::register!(Survey, "overlay_reach");
 
 impl Survey {
-    fn without_family(&self, row: &Row, verdict: &Verdict) -> Option<(Cause, String)> {
-        match self.knows_report_only && row.is_report_only() {
+    fn without_family(row: &Row, verdict: &Verdict) -> Option<(Cause, String)> {
+        match row.is_report_only() {
             true if foresee(verdict, None, Situation::default()).gap().is_none() => None,
             true => Some((Cause::ReportOnly, otelconfig::gaps::REPORT_ONLY.to_owned())),
             false => Some((Cause::Unassigned, "no active family manages it".to_owned())),
@@ -412,7 +412,7 @@ impl Query for Survey {
                     {
                         None
                     }
-                    None => self.without_family(row, &verdicts.of(row)[0]),
+                    None => Self::without_family(row, &verdicts.of(row)[0]),
                 };
                 if let Some((cause, detail)) = escape.filter(|_| !runs_no_collector(row)) {
                     escapes.add(&rule, cause, &owner.family, row, &detail);

@@ -34,7 +34,7 @@ pub(crate) struct Scope {
     pub checks: Vec<Check>,
     /// The families that have a stable revision or a rollout.
     families: BTreeMap<String, Family>,
-    /// Unset by an older node, which could not read a reply with [`Cause::ReportOnly`].
+    /// Always true. Without it, a node of 0.6.0 takes a report-only agent for an unassigned one.
     #[serde(default)]
     knows_report_only: bool,
 }
@@ -555,7 +555,7 @@ impl Agent<'_> {
     pub(crate) fn situation(&self) -> Situation {
         let has_applied = self.runs.is_some_and(|it| it.stage != Stage::Pinned);
         Situation {
-            is_report_only: self.scope.knows_report_only && self.row.is_report_only(),
+            is_report_only: self.row.is_report_only(),
             is_assigned: self.family.is_some(),
             is_pinned: pin::of(
                 &self.snapshot.pins,

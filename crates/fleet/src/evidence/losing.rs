@@ -1,12 +1,11 @@
 //! What a member's [episodes](crate::usage::episodes) mean for its wave.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::{Agent, ITEMS_MIN, Status, Symptom, Wave};
 use crate::usage::Usage;
 use crate::usage::components::{Key, Kind};
-use crate::usage::episodes::{Episode, Episodes, Fault, PERSISTS_SECONDS};
+use crate::usage::episodes::{Episode, Fault, PERSISTS_SECONDS};
 
 /// A component that was known to lose a share of its data may lose this many times as much, and this much more.
 const SHARE_FACTOR: f64 = 1.5;
@@ -71,11 +70,6 @@ pub(super) fn commonly_known(wave: &Wave) -> KnownLosses {
 }
 
 impl Agent {
-    pub(super) fn episodes(&self) -> Cow<'_, Episodes> {
-        let of_totals = || Cow::Owned(Episodes::of_totals(&self.usage));
-        self.episodes.as_ref().map_or_else(of_totals, Cow::Borrowed)
-    }
-
     /// The share that this episode's component lost before the update, if it had such trouble.
     fn known_share(&self, episode: &Episode, known: &KnownLosses) -> Option<f64> {
         let own = known.get(&key(episode));
@@ -218,7 +212,7 @@ fn is_confirmed(episode: &Episode) -> bool {
 impl Assessment {
     /// `usage` is the agent's intervals with that config.
     pub fn of(agent: &Agent, usage: &[Usage], common: &KnownLosses) -> Assessment {
-        let episodes = agent.episodes();
+        let episodes = &agent.episodes;
         // An offer can wait for minutes, so how the old process ended says more than what it did when the wave opened.
         let known = match agent.baseline {
             Some(baseline) if episodes.previous_started_ms == baseline.started_ms => {
@@ -273,7 +267,7 @@ pub(super) fn shares(peer: &Agent, episode: &Episode) -> Option<bool> {
         let was_known = own.key != episode.key && peer.known_losses.get(&key(own)) > Some(&0.0);
         overlap_ms > 0 && is_same_kind && is_as_bad && !was_known
     };
-    if peer.episodes().current.iter().any(is_alike) {
+    if peer.episodes.current.iter().any(is_alike) {
         return Some(true);
     }
 

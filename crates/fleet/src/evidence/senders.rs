@@ -108,7 +108,7 @@ pub(super) fn judge(wave: &Wave, mut report: Report) -> Report {
 /// Senders back up behind a gateway whose own backend is down. The gateway's figures decide that case.
 fn is_outage(wave: &Wave) -> bool {
     wave.members.iter().chain(&wave.control).any(|it| {
-        it.episodes()
+        it.episodes
             .open()
             .any(|it| matches!(it.fault, Fault::Stalls | Fault::Overflows))
     })

@@ -179,16 +179,6 @@ impl Episode {
 }
 
 impl Episodes {
-    /// For an agent whose components are unknown, because a node of the previous release has its metrics.
-    pub fn of_totals(history: &[Usage]) -> Episodes {
-        let mut episodes = Episodes::default();
-        for usage in history {
-            let seconds = usage.to_ms.saturating_sub(usage.from_ms) as f64 / 1000.0;
-            episodes.record(usage, seconds, std::iter::empty());
-        }
-        episodes
-    }
-
     /// Adds an interval, which lasted `seconds` on the collector's clock. The totals in `usage` cover for components that are missing from `components`.
     pub fn record<'a>(
         &mut self,

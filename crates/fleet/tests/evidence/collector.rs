@@ -193,7 +193,7 @@ impl Reporter {
             version: self.version,
         };
         agent.usage = self.series.recent().collect();
-        agent.episodes = Some(self.series.episodes().clone());
+        agent.episodes = self.series.episodes().clone();
         agent.balance = Balance::of(&self.series, configs);
     }
 }

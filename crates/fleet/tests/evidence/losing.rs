@@ -112,7 +112,7 @@ impl Collector {
                 applied_ms: at_ms,
             },
             usage: self.series.history().collect(),
-            episodes: Some(self.series.episodes().clone()),
+            episodes: self.series.episodes().clone(),
             ..sample
         }
     }

@@ -93,8 +93,6 @@ fn a_components_share_excuses_no_signal_and_no_other_role() {
     let by_signal = filtering("agent", NOISE, "mayDrop: {agent: {logs: 10%}}").unwrap();
     assert_ne!(declaring.revision_hash(), by_signal.revision_hash());
     assert_eq!(declaring.roles, by_signal.roles);
-    assert!(shares.names_a_component());
-    assert!(!by_signal.settings.shares().names_a_component());
 }
 
 #[test]

@@ -85,7 +85,7 @@ pub use troubled::{Sender, TroubledRoute};
 pub use usage::{Measured, Recorded, Usages};
 
 use crate::control::Control;
-use crate::ledger::{Log, ProposeError, now_ms};
+use crate::ledger::{Log, ProposeError};
 use crate::runtime::Instant;
 use state::inventory::Index;
 
@@ -231,8 +231,6 @@ pub struct Partition {
     /// The agents that waited for quota in the last count. `None` unless that count still awaits its quotas.
     waiting: Mutex<Option<PendingCount>>,
     counting: Mutex<Counting>,
-    /// The number for the next unnumbered count. It starts at the wall clock, so that a restart does not reuse numbers.
-    next_count: AtomicU64,
     /// The sum of the latest quotas, and the number of agents that had an offer due in the last count.
     granted_quota: AtomicU64,
     wanted_quota: AtomicU64,
@@ -302,7 +300,6 @@ impl Partition {
             quotas_until_ms: 0.into(),
             waiting: Mutex::default(),
             counting: Mutex::default(),
-            next_count: now_ms().max(1).into(),
             granted_quota: 0.into(),
             wanted_quota: 0.into(),
             recalls: 0.into(),

@@ -45,18 +45,13 @@ impl Partition {
     }
 
     /// Counts occupancy, and suspends all limited offers until [`Partition::grant_quotas`]. The waiting agents' uids
-    /// stay on this node. Counts run one at a time, in increasing order. An older controller sends
-    /// [`Count::UNNUMBERED`], which is refused after a numbered count in the same term.
+    /// stay on this node. Counts run one at a time, in increasing order.
     ///
     /// # Errors
     /// A newer count has begun. Nothing is suspended.
     pub fn suspend_quotas(&self, count: Count) -> Result<Counted, StaleCount> {
         let mut counting = self.counting();
-        counting.begin(count, self.leader_term.load(Ordering::SeqCst))?;
-        let number = match count {
-            Count::UNNUMBERED => self.next_count.fetch_add(1, Ordering::SeqCst),
-            Count(number) => number,
-        };
+        counting.begin(count)?;
         let occupancy = self.scan_occupancy(&mut counting.counter);
         let wanted = occupancy.waiting.values().map(|(wanted, _)| wanted).sum();
         self.wanted_quota.store(wanted, Ordering::Relaxed);
@@ -65,7 +60,7 @@ impl Partition {
             bounds: self.quotas.hold(),
             number: None,
         };
-        let waiting = PendingCount::of(&mut counted, number, count, self.monotonic_ms());
+        let waiting = PendingCount::of(&mut counted, count, self.monotonic_ms());
         *self.waiting() = Some(waiting);
         Ok(counted)
     }
@@ -79,12 +74,11 @@ impl Partition {
     }
 
     /// Applies new quotas, and notifies the waiting agents that now fit. Quotas last [`QUOTA_LIFE`] from their count.
-    /// `count` is 0 if the sender does not number its counts.
     ///
     /// Only quotas for this leader's latest count are accepted. Without a count it does not know what is in flight, and
     /// quotas for an older count may have gone to another partition since.
     pub fn grant_quotas(&self, count: u64, quotas: &BTreeMap<QuotaKey, u64>) {
-        let answered = |waiting: &mut PendingCount| waiting.is_answered_by(count);
+        let answered = |waiting: &mut PendingCount| waiting.number == count;
         let mut counted = self.waiting();
         let Some(waiting) = counted.take_if(answered) else {
             return;

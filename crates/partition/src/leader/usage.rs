@@ -381,8 +381,6 @@ fn reading(count: CountSample) -> Option<Reading> {
     let subject = match (pattern, count.source) {
         (None, _) => Subject::Any,
         (Some(MASKED), _) => Subject::Masked,
-        // A gateway of 0.3.0 sends what that filter got and passed on, instead of what it dropped.
-        (Some(UNREADABLE), _) if count.incoming > 0 => return None,
         (Some(UNREADABLE), _) => Subject::Unreadable,
         (Some(index), None) => Subject::Pattern(index),
         (Some(pattern), Some(it)) => Subject::Source(Arc::new(Source {
@@ -418,23 +416,4 @@ fn counters(component: ComponentSample) -> Option<Counters> {
         has_overflowed: component.has_overflowed,
         bytes: component.bytes,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_older_gateway_makes_no_record_unreadable() {
-        let subject = |incoming| {
-            let count = CountSample {
-                pattern: Some(UNREADABLE.into()),
-                incoming,
-                outgoing: Some(5),
-                ..CountSample::default()
-            };
-            reading(count).map(|it| it.subject)
-        };
-        assert_eq!([0, 5].map(subject), [Some(Subject::Unreadable), None]);
-    }
 }

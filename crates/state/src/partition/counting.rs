@@ -28,8 +28,6 @@ pub struct Count(pub u64);
 pub struct Counting {
     /// The highest count number seen.
     newest: Count,
-    /// The partition group's term when `newest` was set.
-    numbered_in: Option<u64>,
     pub counter: Counter,
 }
 
@@ -45,8 +43,6 @@ pub struct StaleCount {
 #[derive(Debug)]
 pub struct PendingCount {
     pub number: u64,
-    /// Whether the controller assigned `number`, and not this partition.
-    pub is_numbered: bool,
     /// When the count was made, on this partition's monotonic clock.
     pub at_ms: u64,
     /// The agents to notify when quota arrives.
@@ -60,9 +56,6 @@ impl Count {
         Count(u64::from(term) << 32 | u64::from(round))
     }
 
-    /// Sent by controllers of older versions.
-    pub const UNNUMBERED: Count = Count(0);
-
     fn term(self) -> u64 {
         self.0 >> 32
     }
@@ -73,27 +66,14 @@ impl Count {
 }
 
 impl Counting {
-    /// Admits a count while this node leads the partition in `term`.
-    ///
-    /// Unnumbered counts are accepted until a numbered one arrives, which fences an old controller that wakes from a
-    /// pause. They are accepted again in the partition's next term, since an older version may lead the control group by
-    /// then.
-    ///
     /// # Errors
     /// A newer count has begun.
-    pub fn begin(&mut self, count: Count, term: u64) -> Result<(), StaleCount> {
-        let is_older = match count {
-            Count::UNNUMBERED => self.numbered_in == Some(term),
-            numbered => numbered <= self.newest,
-        };
-        if is_older {
+    pub fn begin(&mut self, count: Count) -> Result<(), StaleCount> {
+        if count <= self.newest {
             let newest = self.newest;
             return Err(StaleCount { count, newest });
         }
-        if count != Count::UNNUMBERED {
-            self.newest = count;
-            self.numbered_in = Some(term);
-        }
+        self.newest = count;
         Ok(())
     }
 }
@@ -120,14 +100,13 @@ impl Counted {
 }
 
 impl PendingCount {
-    /// Sets the number of `counted`, and moves the uids of its waiting agents here. `count` is the controller's number.
-    pub fn of(counted: &mut Counted, number: u64, count: Count, at_ms: u64) -> Self {
+    /// Sets the number of `counted`, and moves the uids of its waiting agents here.
+    pub fn of(counted: &mut Counted, Count(number): Count, at_ms: u64) -> Self {
         counted.number = Some(number);
         let waiting = counted.occupancy.waiting.iter_mut();
         let agents = waiting.map(|(key, (_, uids))| (key.clone(), std::mem::take(uids)));
         PendingCount {
             number,
-            is_numbered: count != Count::UNNUMBERED,
             at_ms,
             agents: agents.collect(),
         }
@@ -149,11 +128,6 @@ impl PendingCount {
         };
         self.agents.into_iter().flat_map(of_key).collect()
     }
-
-    /// Whether quotas that cite `count` answer this count. Unnumbered quotas answer any unnumbered count.
-    pub fn is_answered_by(&self, count: u64) -> bool {
-        self.number == count || count == Count::UNNUMBERED.0 && !self.is_numbered
-    }
 }
 
 #[cfg(test)]
@@ -165,10 +139,9 @@ mod tests {
         let mut counting = Counting::default();
         let old = |round| Count::of(4, round);
         let successor = |round| Count::of(5, round);
-        assert_eq!(counting.begin(old(7), 1), Ok(()));
-        assert_eq!(counting.begin(successor(1), 1), Ok(()));
-        // Even in a later term of the partition.
-        let refused = counting.begin(old(8), 2).unwrap_err();
+        assert_eq!(counting.begin(old(7)), Ok(()));
+        assert_eq!(counting.begin(successor(1)), Ok(()));
+        let refused = counting.begin(old(8)).unwrap_err();
         assert_eq!(
             (refused.newest, counting.newest),
             (successor(1), successor(1))
@@ -182,42 +155,11 @@ mod tests {
     #[test]
     fn a_delayed_round_is_refused() {
         let mut counting = Counting::default();
-        assert_eq!(counting.begin(Count::of(4, 2), 1), Ok(()));
+        assert_eq!(counting.begin(Count::of(4, 2)), Ok(()));
         for late in [1, 2] {
-            assert!(counting.begin(Count::of(4, late), 1).is_err(), "{late}");
+            assert!(counting.begin(Count::of(4, late)).is_err(), "{late}");
         }
-        assert_eq!(counting.begin(Count::of(4, 3), 1), Ok(()));
+        assert_eq!(counting.begin(Count::of(4, 3)), Ok(()));
         assert!(Count::of(4, u32::MAX) < Count::of(5, 1));
-    }
-
-    #[test]
-    fn unnumbered_counts_are_accepted_until_a_numbered_one() {
-        let mut counting = Counting::default();
-        let frozen = Count(0);
-        assert_eq!(counting.begin(frozen, 1), Ok(()));
-        assert_eq!(counting.begin(frozen, 1), Ok(()), "each is the newest");
-        let successor = Count::of(5, 1);
-        assert_eq!(counting.begin(successor, 1), Ok(()));
-        let refused = counting.begin(frozen, 1).unwrap_err();
-        assert_eq!((refused.count, refused.newest), (frozen, successor));
-        // By the partition's next term, an older version may lead the control group again.
-        assert_eq!(counting.begin(frozen, 2), Ok(()));
-        assert_eq!(counting.newest, successor);
-    }
-
-    #[test]
-    fn unnumbered_quotas_do_not_answer_a_numbered_count() {
-        let waiting = |number, is_numbered| PendingCount {
-            number,
-            is_numbered,
-            at_ms: 0,
-            agents: BTreeMap::new(),
-        };
-        let numbered = waiting(Count::of(5, 1).0, true);
-        assert!(numbered.is_answered_by(Count::of(5, 1).0));
-        assert!(!numbered.is_answered_by(0) && !numbered.is_answered_by(7));
-        let own = waiting(7, false);
-        assert!(own.is_answered_by(0) && own.is_answered_by(7));
-        assert!(!own.is_answered_by(6));
     }
 }

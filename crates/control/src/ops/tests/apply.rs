@@ -161,7 +161,7 @@ fn at_most_a_thousand_pins_and_freezes_are_live() {
 
 #[test]
 fn a_feature_is_refused_until_the_last_node_has_it() {
-    for (version, is_supported) in [("0.4.0", false), ("0.5.0", true)] {
+    for (version, is_supported) in [("0.6.0", false), ("0.7.0", true)] {
         let mut documents = Documents::default();
         let node = store::ClusterNode {
             id: 1,
@@ -174,7 +174,7 @@ fn a_feature_is_refused_until_the_last_node_has_it() {
             &1u64.to_be_bytes(),
             document,
         );
-        let checked = crate::ops::releases::check_release(&documents, "0.5.0", "it");
+        let checked = crate::ops::releases::check_release(&documents, "0.7.0", "it");
         assert_eq!(checked.is_ok(), is_supported);
     }
 }

@@ -224,7 +224,7 @@ impl Query for ReadSample {
                 Progress::Pending => None,
                 _ => partition.balance(uid),
             },
-            episodes: Some(episodes(partition, uid)),
+            episodes: episodes(partition, uid),
             progress,
             usage: partition.usage(uid),
         };

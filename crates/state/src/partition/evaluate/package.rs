@@ -16,7 +16,6 @@ use fleet::desired_state::{
 use fleet::offer::State;
 use otelconfig::collector::{self, Collector, Need, Package};
 use primitives::digest::Digest;
-use primitives::selector::{Facts, Version};
 use proto::opamp::{self, AgentToServer};
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 use proto::{cancel, pair};
@@ -101,7 +100,7 @@ impl Evaluator<'_> {
                 agent.has_components(family, role)
             })
         };
-        self.catches_up(desired) && can_run_config() || self.downgrades_without_pairs(desired)
+        self.catches_up(desired) && can_run_config()
     }
 
     /// Whether the build's components have been requested and may still come. They decide what the agent gets first, and
@@ -109,20 +108,6 @@ impl Evaluator<'_> {
     pub(super) fn awaits_component_list(&self) -> bool {
         let is_new = self.ctx.now_ms < self.agent.link_since_ms + STARTUP_TIMEOUT_MS;
         is_new && self.has_unknown_components()
-    }
-
-    /// An updater from before 0.6.0 validates a package against the running config, which an older collector may refuse.
-    fn downgrades_without_pairs(&self, desired: &Desired) -> bool {
-        if !self.has_custom_capability(cancel::CAPABILITY) || self.switches_pairs() {
-            return false;
-        }
-
-        let facts = RecordFacts(&self.agent);
-        let running = facts.get("service.version").and_then(Version::parse);
-        self.holds_for_role(desired, |_, _, role| {
-            let versions = role.collector.as_ref().zip(running);
-            versions.is_some_and(|(target, running)| target.version < running)
-        })
     }
 
     /// Makes a deferred package due, if `next` is the end of the config's offer. Even a failure is: the newer collector may be
