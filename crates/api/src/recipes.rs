@@ -105,7 +105,7 @@ impl Api {
         let is_current = added.as_ref().is_ok_and(|it| *it == before);
         let after = if !is_current
             && !request.replace
-            && recipe::has_earlier_form(&before, &piece, placement)
+            && recipe::skips_first_lines(&before, &piece, placement)
         {
             let warning = Advice::new(format!("an earlier release wrote {}: ", piece.name))
                 .remedy(Remedy::Replace)
@@ -211,7 +211,7 @@ fn piece(request: &api::RenderRecipeRequest) -> Result<Piece, Advice> {
     }
 
     match (request.recipe.as_str(), request.recipe_yaml.as_str()) {
-        (id, "") => Recipe::fill_named(id, &request.name, &request.answers),
+        (id, "") => Recipe::named(id)?.fill(&request.name, &request.answers),
         ("", yaml) => Recipe::parse(yaml)?.fill(&request.name, &request.answers),
         _ => Err(Advice::new(
             "the request has both `recipe` and `recipe_yaml`: use one",

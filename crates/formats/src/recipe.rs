@@ -22,7 +22,7 @@ use otelconfig::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
 use primitives::advice::Advice;
 
-pub use edit::{Placement, add, has_earlier_form};
+pub use edit::{Placement, add, skips_first_lines};
 pub use family_file::family_in;
 pub use inventory::{Listed, additions, inventory};
 pub use question::Question;
@@ -32,8 +32,6 @@ use template::{Answer, Answers};
 use crate::yaml_file::write::to_json;
 
 const BUILT_IN: &[&str] = include!(concat!(env!("OUT_DIR"), "/recipes.rs"));
-
-const EARLIER: &str = include_str!("../recipes/earlier/0.5.0.yaml");
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
 const QUESTIONS_MAX: usize = 16;
@@ -74,8 +72,6 @@ pub struct Piece {
     signals: Vec<&'static str>,
     may_drop: Option<String>,
     optional: Vec<String>,
-    /// What the same answers gave with release 0.5.0, if that recipe has changed.
-    earlier: Option<Box<Piece>>,
 }
 
 /// Ordered by ID.
@@ -125,24 +121,6 @@ impl Recipe {
         Ok(recipe)
     }
 
-    /// Fills a built-in recipe.
-    pub fn fill_named(
-        id: &str,
-        name: &str,
-        given: &BTreeMap<String, String>,
-    ) -> Result<Piece, Advice> {
-        let mut piece = Recipe::named(id)?.fill(name, given)?;
-
-        let mut recipes = EARLIER
-            .split("\n---\n")
-            .filter_map(|it| Recipe::parse(it).ok());
-        let earlier = recipes.find(|it| it.id == id);
-        piece.earlier = earlier
-            .and_then(|it| it.fill(name, given).ok())
-            .map(Box::new);
-        Ok(piece)
-    }
-
     /// An empty `name` stands for the recipe's own.
     pub fn fill(&self, name: &str, given: &BTreeMap<String, String>) -> Result<Piece, Advice> {
         let name = if name.is_empty() {
@@ -168,7 +146,6 @@ impl Recipe {
             signals: SIGNALS.into_iter().filter(is_named).collect(),
             may_drop,
             optional: self.optional.clone(),
-            earlier: None,
         };
         if insert.is_some() && !piece.edits_role() {
             return Err("the recipe's `insert` must be logs, metrics, traces or all"
@@ -259,10 +236,6 @@ impl Piece {
 
     /// Calls a type by the name that older builds know, which newer builds still accept.
     pub fn use_older_name(&mut self, kind: Kind, older: &str) {
-        if let Some(earlier) = &mut self.earlier {
-            earlier.use_older_name(kind, older);
-        }
-
         let rename = |id: &str| match is_same_type(kind, type_of(id), older) {
             true => id.replacen(type_of(id), older, 1),
             false => id.to_owned(),

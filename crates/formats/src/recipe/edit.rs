@@ -47,45 +47,26 @@ pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Mani
     )
 }
 
-/// Whether the role has the piece as an earlier release wrote it: from the recipe of that time, or with a copy of the pipeline.
-pub fn has_earlier_form(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> bool {
+/// Whether the role has the piece, except that it skips the first pod logs of a new node, as release 0.6.0 wrote it.
+pub fn skips_first_lines(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> bool {
     let Ok(family) = family_in(manifest, to.family) else {
         return false;
     };
     let Some(role) = family.roles.iter().find(|it| it.name == to.role) else {
         return false;
     };
-    let is_in = |piece: &Piece, config: &Value| {
-        let mut keys = piece.components().map(|(kind, id)| [kind.section(), id]);
-        keys.all(|it| config.at(&it) == piece.config.at(&it))
-    };
-
-    if piece.edits_role() {
-        let config = manifest::written_config(role, None);
-        return piece.earlier.as_ref().is_some_and(|it| is_in(it, &config))
-            && !is_in(piece, &config);
-    }
-
     let Some(addon) = role.addons.iter().find(|it| it.name == piece.name) else {
         return false;
     };
-    let config = manifest::written_config(role, Some(&addon.name));
-    let has_copy = |id: &str| {
-        let exporters = Config::of(&config)
-            .pipeline(id)
-            .map(|it| it.stage(Kind::Exporter));
-        exporters.is_some_and(|it| it.is_set() && !it.is_hidden())
+
+    let has_piece = |config: &Value| {
+        let mut keys = piece.components().map(|(kind, id)| [kind.section(), id]);
+        keys.all(|it| config.at(&it) == piece.config.at(&it))
     };
-    let mut open = Config::of(&piece.config)
-        .pipelines()
-        .filter(|it| !it.stage(Kind::Exporter).is_set());
-
-    let is_copy = addon.follows.is_empty()
-        && open.any(|it| has_copy(it.id))
-        && is_in(piece.earlier.as_deref().unwrap_or(piece), &config);
-    let skips_first_lines = !is_in(piece, &config) && is_in(piece, &with_first_lines(&config));
-
-    addon.selector.to_string() == to.selector && (is_copy || skips_first_lines)
+    let config = manifest::written_config(role, Some(&addon.name));
+    addon.selector.to_string() == to.selector
+        && !has_piece(&config)
+        && has_piece(&with_first_lines(&config))
 }
 
 /// The manifest after an edit that gives its family no new error. `what` begins the sentence of such an error.

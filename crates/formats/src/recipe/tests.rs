@@ -59,7 +59,7 @@ fn fill(id: &str, answers: &[(&str, &str)]) -> Result<Piece, primitives::advice:
     let answers = answers
         .iter()
         .map(|(key, it)| (key.to_string(), it.to_string()));
-    Recipe::fill_named(id, "", &answers.collect())
+    Recipe::named(id)?.fill("", &answers.collect())
 }
 
 fn with(manifest: &Manifest, id: &str) -> Manifest {

@@ -181,9 +181,9 @@ fn an_edit_names_the_released_add_on_that_it_leaves_behind() {
 #[test]
 fn a_released_add_on_stays_until_it_is_replaced() {
     let released = files(&format!("{FAMILY}{RELEASED}"), CONFIG);
-    let [same, other] = ["/a.log", "/b.log"].map(|it| fill("log-file", &[("path", it)]).unwrap());
-    assert!(has_earlier_form(&released, &same, WEB));
-    assert!(!has_earlier_form(&released, &other, WEB));
+    let same = fill("log-file", &[("path", "/a.log")]).unwrap();
+    let refusal = add(&released, &same, WEB).unwrap_err().to_string();
+    assert!(refusal.contains("add-on app"), "{refusal}");
 
     let replaced = add(
         &released,
@@ -194,7 +194,6 @@ fn a_released_add_on_stays_until_it_is_replaced() {
         },
     )
     .unwrap();
-    assert!(!has_earlier_form(&replaced, &same, WEB));
     assert_eq!(
         stage(&scrubbed(&replaced), "logs/app", Kind::Exporter),
         "otlp_http/archive"

@@ -181,7 +181,10 @@ fn a_component_takes_its_own_comments_and_aliases_along() {
 
 #[test]
 fn a_name_of_a_source_and_a_filter_is_ambiguous() {
-    let source = Recipe::fill_named("syslog", "low-severity", &BTreeMap::new()).unwrap();
+    let source = Recipe::named("syslog")
+        .unwrap()
+        .fill("low-severity", &BTreeMap::new())
+        .unwrap();
     let both = with(
         &add(&files(FAMILY, CONFIG), &source, WEB).unwrap(),
         "drop-logs",

@@ -38,6 +38,6 @@ fn pod_logs_that_skip_a_new_nodes_first_lines_are_an_earlier_form() {
     );
     for (added, is_earlier) in [(&released, true), (&piece, false)] {
         let family = add(&files(FAMILY, CONFIG), added, WEB).unwrap();
-        assert_eq!(has_earlier_form(&family, &piece, WEB), is_earlier);
+        assert_eq!(skips_first_lines(&family, &piece, WEB), is_earlier);
     }
 }
