@@ -15,9 +15,3 @@ test('a page links to its guide, and the guide to others', async ({ page }) => {
     .click()
   await expect(heading(page, 'Concepts')).toBeVisible()
 })
-
-test("an earlier release's address leads to the page that replaced it", async ({ page }) => {
-  await page.goto('/manual/guides/gates')
-  await expect(page).toHaveURL('/manual/reference/gates')
-  await expect(page.getByRole('heading', { level: 1 })).toContainText(/gates/i)
-})

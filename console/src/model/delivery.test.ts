@@ -17,10 +17,9 @@ test('a measured zero is calm, and an estimate is a loss', () => {
   })
 })
 
-test('without a summary, the numbers are shown', () => {
+test('a loss without a summary is not shown, and an unknown one is not calm', () => {
   expect(loss({})).toBeUndefined()
-  expect(loss({ records: 830n, agents: 2n })?.label).toBe('Data lost: 2 agents dropped 830 records')
-  expect(loss({ unknownAgents: 1n })?.label).toBe('Data loss unknown: 1 agent did not report what was dropped')
+  expect(loss({ summary: '1 agent left', unknownAgents: 1n })?.label).toBe('Data loss unknown: 1 agent left')
 })
 
 test('the largest backlogs are named, and the rest counted', () => {

@@ -5,18 +5,8 @@ import type { Status, Tone } from './status'
 
 const BACKLOGS_NAMED = 5
 
-/** A node of 0.4.0 sends no summary. */
-const fromNumbers = ({ records, agents, unknownAgents, repeatingAgents }: QueueLoss) =>
-  [
-    agents > 0n && `${plural(agents, 'agent')} dropped ${plural(records, 'record')}`,
-    unknownAgents > 0n && `${plural(unknownAgents, 'agent')} did not report what was dropped`,
-    repeatingAgents > 0n && `${plural(repeatingAgents, 'agent')} may send some records twice`,
-  ]
-    .filter(Boolean)
-    .join('. ')
-
 export function describeLoss(loss: QueueLoss): Status | undefined {
-  const text = loss.summary || fromNumbers(loss)
+  const text = loss.summary
   if (!text) return undefined
   if (loss.records + loss.estimatedRecords > 0n) return { label: `Data lost: ${text}`, tone: 'bad' }
   if (loss.unknownAgents > 0n) return { label: `Data loss unknown: ${text}`, tone: 'info' }

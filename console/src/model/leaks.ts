@@ -53,11 +53,9 @@ export const isRecent = ({ periodMs }: Period) => periodMs <= HOUR_MS
 const verdictTone = ({ protection, incomplete }: LeakVerdict) =>
   protection === Protection.PROTECTED && incomplete ? 'warn' : protectionStatus(protection).tone
 
-/** The server's sentence in its colour. During an upgrade, an older leader gives none. */
+/** The server's sentence in its colour. */
 export const headline = ({ verdict }: OverlayLeaks): Status =>
-  verdict
-    ? { label: withTimes(verdict.headline), tone: verdictTone(verdict) }
-    : { label: 'No verdict until every server is upgraded', tone: 'muted' }
+  verdict ? { label: withTimes(verdict.headline), tone: verdictTone(verdict) } : { label: '', tone: 'muted' }
 
 /** `1 leaking, 2 clean`. */
 export const describeAgents = (counts: LeakCounts | undefined) =>

@@ -26,38 +26,3 @@ export const GUIDES = new Map(
 )
 
 export const guideOf = (pathname: string) => `/manual/${GUIDES.get(pathname.split('/')[1] ?? '') ?? ''}`
-
-/** Pages of earlier releases, and the page that has each one's subject now. */
-export const MOVED = new Map(
-  Object.entries({
-    'guides/backlogs': 'reference/durability#backlogs',
-    'guides/bridge': 'reference/collectors#the-operators-bridge',
-    'guides/churn': 'reference/gates#pod-churn',
-    'guides/configs': 'reference/configs',
-    'guides/console': 'reference/console',
-    'guides/coverage': 'guides/agents#find-hosts-without-a-collector',
-    'guides/drift': 'guides/agents#find-drift',
-    'guides/durability': 'reference/durability',
-    'guides/errors': 'guides/flows#find-a-broken-exporter',
-    'guides/evidence': 'reference/evidence',
-    'guides/gates': 'reference/gates',
-    'guides/leak-tests': 'reference/config-tests',
-    'guides/native-engine': 'guides/sensitive-data#use-the-native-engine',
-    'guides/notifications': 'reference/notifications',
-    'guides/outages': 'reference/gates#outages',
-    'guides/ownership': 'reference/agents#ownership',
-    'guides/policies': 'guides/overlays#write-a-policy',
-    'guides/proof': 'reference/evidence#the-certificate-of-a-rollout',
-    'guides/rendering': 'guides/gitops#leave-delivery-to-argo-cd-or-flux',
-    'guides/rollback': 'guides/rollouts#undo',
-    'guides/sample-tests': 'reference/config-tests#tests-on-sample-data',
-    'guides/scripting': 'reference/scripting',
-    'guides/search': 'guides/agents#search-configs',
-    'guides/staging': 'guides/rollouts#from-staging-to-production',
-    'guides/telemetry': 'guides/flows',
-    'guides/variables': 'guides/families#serve-many-sites',
-    'operate/enrolment': 'operate/security#agent-credentials',
-    'operate/troubleshooting': 'operate/runbooks#the-server-does-not-start',
-    'develop/internals': 'README',
-  }),
-)

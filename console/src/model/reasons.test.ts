@@ -6,8 +6,6 @@ import { Connection, DeliveryState, ReasonKind } from '../gen/muster/v1/types_pb
 import { describeCause, describeConditions } from './reasons'
 import { healthStatus } from './status'
 
-const message = 'from the server'
-
 test('causes are told in order, after the text that an older release stored', () => {
   const causes = [
     { message: 'halted by ana' },
@@ -17,14 +15,6 @@ test('causes are told in order, after the text that an older release stored', ()
   expect(describeCause(create(RolloutSchema, { causes }))).toBe(
     'halted by ana. Wave 2 of agent: 1 agent rejected the new config. 2 agents are on the previous config again',
   )
-  expect(describeCause(create(RolloutSchema, { cause: message }))).toBe(message)
-})
-
-test('no condition is lost when only some are typed', () => {
-  const conditionReasons = [{ kind: ReasonKind.DUPLICATE_UID, message: 'duplicate uid' }]
-  const shown = (conditions: string[]) => describeConditions(create(AgentSchema, { conditions, conditionReasons }))
-  expect(shown(['a'])).toEqual(['Duplicate uid'])
-  expect(shown(['a', 'b'])).toEqual(['a', 'b'])
 })
 
 test('health names the worst problem that the server states', () => {
@@ -44,16 +34,17 @@ test('health names the worst problem that the server states', () => {
   expect(having(BACKLOG)).toBe('warn backlog')
   expect(having(SOURCE_STOPPED)).toBe('warn source stopped')
   expect(having(SOURCE_STOPPED, false, false, false)).toBe('bad unhealthy')
-  expect(health({ healthy: true, conditionReasons: [{ kind: ReasonKind.LOSING_DATA }] })).toBe('bad losing data')
 })
 
 test('a problem with delivery is shown once, with its amount', () => {
-  const conditionReasons = [{ kind: ReasonKind.LOSING_DATA, message: 'losing data: exporter otlp' }]
-  const shown = (deliveryStatus?: { problems: { summary: string }[] }) =>
-    describeConditions(create(AgentSchema, { conditions: ['losing data'], conditionReasons, deliveryStatus }))
+  const conditionReasons = [
+    { kind: ReasonKind.LOSING_DATA, message: 'losing data: exporter otlp' },
+    { kind: ReasonKind.DUPLICATE_UID, message: 'duplicate uid' },
+  ]
+  const deliveryStatus = { problems: [{ summary: 'exporter otlp dropped 31 records' }] }
 
-  expect(shown({ problems: [{ summary: 'exporter otlp dropped 31 records' }] })).toEqual([
+  expect(describeConditions(create(AgentSchema, { conditionReasons, deliveryStatus }))).toEqual([
     'Exporter otlp dropped 31 records',
+    'Duplicate uid',
   ])
-  expect(shown()).toEqual(['Losing data: exporter otlp'])
 })

@@ -9,7 +9,7 @@ function describeLocated({ role, wave, message }: Reason): string {
 
 export const describeVerdict = (verdict: Verdict | undefined) => verdict?.why?.message ?? verdict?.reason ?? ''
 
-export const describeCause = ({ causes, cause }: Rollout) => causes.map(describeLocated).join('. ') || cause
+export const describeCause = ({ causes }: Rollout) => causes.map(describeLocated).join('. ')
 
 export const describeWaiting = ({ why, message }: Rollout['waitingReasons'][number]) =>
   why ? describeLocated(why) : message
@@ -19,11 +19,8 @@ const OF_DELIVERY = [Kind.LOSING_DATA, Kind.BACKLOGGED, Kind.SOURCE_STOPPED]
 
 const describeCondition = ({ message }: Reason) => capitalize(message)
 
-/** During an upgrade, a node of an older release contributes only text, and no delivery status. */
-export function describeConditions({ conditions, conditionReasons, deliveryStatus }: Agent): string[] {
-  if (conditionReasons.length !== conditions.length) return conditions
-  if (!deliveryStatus) return conditionReasons.map(describeCondition)
-
+export function describeConditions({ conditionReasons, deliveryStatus }: Agent): string[] {
+  const problems = deliveryStatus?.problems ?? []
   const others = conditionReasons.filter(({ kind }) => !OF_DELIVERY.includes(kind))
-  return [...deliveryStatus.problems.map(({ summary }) => capitalize(summary)), ...others.map(describeCondition)]
+  return [...problems.map(({ summary }) => capitalize(summary)), ...others.map(describeCondition)]
 }

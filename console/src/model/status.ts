@@ -7,7 +7,6 @@ import {
   Connection,
   DeliveryState,
   Outcome,
-  ReasonKind,
   RevisionState,
   RoleState,
   RolloutState,
@@ -70,7 +69,6 @@ interface Problem {
 interface HasHealth {
   connection: Connection
   healthy: boolean
-  conditionReasons?: { kind: ReasonKind }[]
   deliveryStatus?: { state: DeliveryState; problems: Problem[] }
 }
 
@@ -94,13 +92,6 @@ export function dataStatus(status: HasHealth['deliveryStatus']): Status {
   return failing ? problemStatus(failing) : deliveryState(status?.state ?? DeliveryState.UNKNOWN)
 }
 
-/** For an agent that has a problem. A node before 0.6.0 sends only a condition. */
-function deliveryAlarm({ deliveryStatus: status, conditionReasons = [] }: HasHealth): Status | undefined {
-  if (status) return status.problems.length > 0 ? dataStatus(status) : undefined
-  const isLosing = conditionReasons.some(({ kind }) => kind === ReasonKind.LOSING_DATA)
-  return isLosing ? deliveryState(DeliveryState.LOSING) : undefined
-}
-
 /** The filter `losing data` also finds the agents whose data waits on disk. */
 export const filterLabel = (state: string) => (state === 'losing data' ? 'failing to deliver' : state)
 
@@ -109,7 +100,7 @@ export function healthStatus(agent: HasHealth): Status {
     return { label: enumLabel(Connection, agent.connection), tone: 'muted' }
 
   // A collector's own bad report says more than a warning about delivery.
-  const alarm = deliveryAlarm(agent)
+  const alarm = agent.deliveryStatus?.problems.length ? dataStatus(agent.deliveryStatus) : undefined
   if (alarm && (agent.healthy || alarm.tone === 'bad')) return alarm
   return agent.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
 }

@@ -1,20 +1,16 @@
 import { useQuery } from '@tanstack/react-query'
 import { useEffect } from 'react'
 import Markdown, { type Components } from 'react-markdown'
-import { Link, Navigate, useLocation, useParams } from 'react-router'
+import { Link, useLocation, useParams } from 'react-router'
 import rehypeSlug from 'rehype-slug'
 import remarkGfm from 'remark-gfm'
 import { namedQuery } from '../api/query'
-import { MOVED } from '../model/manual'
 import { MANUAL_PAGES } from '../model/manualPages'
 import { NotFound } from '../shell/RouteError'
 import { Loaded } from '../ui/Loaded'
 
 export default function ManualPage() {
   const page = useParams()['*'] || 'README'
-  const { hash } = useLocation()
-  const moved = MOVED.get(page)
-  if (moved) return <Navigate to={`/manual/${moved}${moved.includes('#') ? '' : hash}`} replace />
   const load = MANUAL_PAGES.get(page)
   return load ? <Article key={page} page={page} load={load} /> : <NotFound />
 }

@@ -2,7 +2,6 @@
 
 use clap::Args;
 use proto::api;
-use tonic::{Code, Response};
 
 use crate::exit::Failure;
 use crate::operator::client::{Agents, Client, Proof};
@@ -39,6 +38,10 @@ pub async fn at(
     client: &Client,
 ) -> Result<api::AgentsAtResponse, Failure> {
     let action = "read what the agents were running";
+    if !request.uids.is_empty() {
+        return client.call(action, Agents::agents_at, &request).await;
+    }
+
     let mut all = api::AgentsAtResponse::default();
     let mut next = api::ListCatalogRequest {
         at_ms: request.at_ms,
@@ -47,18 +50,8 @@ pub async fn at(
         page_size: PAGE,
         page_token: String::new(),
     };
-    let list = async |proof: &mut Proof, request: api::ListCatalogRequest| match proof
-        .list_catalog(request)
-        .await
-    {
-        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-        other => other.map(|page| page.map(Some)),
-    };
-    while request.uids.is_empty() {
-        // An older server has no `ListCatalog`.
-        let Some(page) = client.call(action, &list, &next).await? else {
-            break;
-        };
+    loop {
+        let page = client.call(action, Proof::list_catalog, &next).await?;
         all.at_ms = page.at_ms;
         all.agents
             .extend(page.entries.into_iter().filter_map(|entry| entry.agent));
@@ -67,7 +60,6 @@ pub async fn at(
         }
         next.page_token = page.next_page_token;
     }
-    client.call(action, Agents::agents_at, &request).await
 }
 
 pub fn in_the_future(at_ms: u64) -> Failure {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use fleet::usage::counts::KEPT_MS;
-use proto::api::{self, LeakGapCause, LeakStatus, Protection};
+use proto::api::{self, Protection};
 
 use crate::exit::{Code, Failure};
 use crate::operator::certificate::export_period;
@@ -124,10 +124,6 @@ pub async fn run(args: LeaksArgs, client: &Client, out: Output) -> Result<(), Fa
 
 /// `is_recent`: the period is the last hour, or less.
 fn show(leaks: &api::Leaks, is_recent: bool, all: bool, out: Output) -> Result<(), Failure> {
-    if !is_recent && leaks.overlays.iter().any(|it| it.period.is_none()) {
-        return Err(Failure::usage("this server keeps counts for an hour")
-            .hint("use --since 1s to 1h, or upgrade it to 0.4.0"));
-    }
     warn_unreadable(&leaks.unreadable);
     out.show(leaks, |it, style| render::report(it, all, style))?;
     let wants_all = all || out.is_machine_readable() || out.style().wide;
@@ -172,9 +168,10 @@ fn outcome(leaks: &api::Leaks, is_recent: bool) -> Result<(), Failure> {
         let failure = Failure::new(Code::NotFound, "no overlay counts sensitive data");
         return Err(failure.hint("apply an Overlay with spec.sensitive, and roll it out"));
     }
-    let protection = |it: &api::OverlayLeaks| match &it.verdict {
-        Some(verdict) => verdict.protection(),
-        None => without_verdict(it, is_recent),
+    let protection = |it: &api::OverlayLeaks| {
+        it.verdict
+            .as_ref()
+            .map_or(Unspecified, |it| it.protection())
     };
     let first = |test: &dyn Fn(&api::OverlayLeaks) -> bool| {
         leaks
@@ -202,28 +199,6 @@ fn outcome(leaks: &api::Leaks, is_recent: bool) -> Result<(), Failure> {
         return Ok(());
     };
     Err(Failure::new(Code::Partial, what))
-}
-
-/// Keeps the released exit codes with a server before 0.5.0.
-fn without_verdict(leaks: &api::OverlayLeaks, is_recent: bool) -> Protection {
-    use LeakStatus::{Blind, Excepted, Leaked, Leaking, Uncounted};
-    let total = leaks.total.clone().unwrap_or_default();
-    let has = |status: LeakStatus| total.statuses.iter().any(|it| it.status() == status);
-    let mut causes = leaks.period.iter().flat_map(|it| &it.causes);
-    let has_gap = !is_recent
-        && causes.any(|it| {
-            !matches!(
-                it.cause(),
-                LeakGapCause::Excepted | LeakGapCause::NotSelected
-            )
-        });
-    if has(Leaking) || has(Leaked) {
-        Protection::Exposed
-    } else if has(Uncounted) || has(Blind) || has_gap || (total.examined == 0 && !has(Excepted)) {
-        Protection::Unknown
-    } else {
-        Protection::Protected
-    }
 }
 
 /// Prints the verdict in the certificate of an overlay's completed rollout. Fails if it is exposed.
@@ -289,39 +264,6 @@ fn check_exposure(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn without_a_verdict_only_examined_records_and_counted_agents_succeed() {
-        use LeakStatus::*;
-        for (status, examined, code) in [
-            (Clean, 9, Code::Ok),
-            (Matched, 9, Code::Ok),
-            (Idle, 9, Code::Ok),
-            (Excepted, 0, Code::Ok),
-            (Idle, 0, Code::Partial),
-            (Blind, 9, Code::Partial),
-            (Uncounted, 9, Code::Partial),
-            (Leaked, 9, Code::NotCovered),
-        ] {
-            let total = Some(api::LeakCounts {
-                examined,
-                statuses: vec![api::StatusAgents {
-                    status: status.into(),
-                    agents: 1,
-                }],
-                ..Default::default()
-            });
-            let leaks = api::Leaks {
-                overlays: vec![api::OverlayLeaks {
-                    total,
-                    ..Default::default()
-                }],
-                unreadable: vec![],
-            };
-            let found = outcome(&leaks, true).map_or_else(|it| it.code(), |()| Code::Ok);
-            assert_eq!(found, code, "{status:?}");
-        }
-    }
 
     #[test]
     fn the_exit_code_follows_the_servers_verdict() {

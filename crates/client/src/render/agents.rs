@@ -65,13 +65,6 @@ pub fn list_note(response: &api::ListAgentsResponse) -> Option<String> {
         ));
     }
     notes.extend(super::unreadable::warnings(&response.unreadable));
-    // An older server counts the unreadable partitions but does not name them.
-    if response.unreadable_partitions > 0 && response.unreadable.is_empty() {
-        let partitions = plural(response.unreadable_partitions, "partition");
-        notes.push(format!(
-            "warning: {partitions} could not be queried; their agent data may be stale"
-        ));
-    }
     (!notes.is_empty()).then(|| notes.join("\n"))
 }
 
@@ -285,7 +278,11 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
         let response = api::ListAgentsResponse {
             agents: vec![agent()],
             total: 9_412,
-            unreadable_partitions: 1,
+            unreadable: vec![api::UnreadablePartition {
+                name: "eu/3".into(),
+                missing: true,
+                ..Default::default()
+            }],
             ..Default::default()
         };
         let note = list_note(&response).unwrap();
@@ -293,6 +290,6 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             note.contains("1 of 9,412 agents; --limit 0 prints all"),
             "{note}"
         );
-        assert!(note.contains("1 partition could not be queried"), "{note}");
+        assert!(note.contains("\nwarning: "), "{note}");
     }
 }

@@ -57,10 +57,7 @@ pub fn is_settled(leaks: &api::OverlayLeaks) -> bool {
 
 fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
     let total = leaks.total.clone().unwrap_or_default();
-    let stated = leaks.verdict.clone().unwrap_or_else(|| api::LeakVerdict {
-        headline: figures(&total),
-        ..Default::default()
-    });
+    let stated = leaks.verdict.clone().unwrap_or_default();
     let is_brief = is_settled(leaks) && !all && !style.wide;
     let detail = |text: String| if is_brief { String::new() } else { text };
     let shown_as = verdict::shown_as(stated.protection(), &stated.incomplete);
@@ -204,13 +201,8 @@ fn version(leaks: &api::OverlayLeaks) -> String {
     clean(&text)
 }
 
-/// What to do about an overlay that an earlier release generated. An older server gives no reason.
+/// What to do about an overlay that an earlier release generated.
 pub(super) fn refresh(reason: &str) -> String {
-    let reason = if reason.is_empty() {
-        "newer ones are available"
-    } else {
-        reason
-    };
     format!(
         "{}: run `muster apply --refresh-patterns -f FILE`, and roll it out",
         clean(reason)
@@ -288,24 +280,6 @@ fn gaps(period: &api::LeakPeriod, style: &Style) -> String {
             "REGION",
         ][..columns],
         gaps.iter().map(row),
-    )
-}
-
-/// In place of a verdict, which a server before 0.5.0 does not give.
-fn figures(total: &api::LeakCounts) -> String {
-    if total.examined == 0 {
-        return "No record was examined".to_owned();
-    }
-    let sample = match total.sample_percent {
-        100 => String::new(),
-        percent => format!(", in a sample of {percent}%"),
-    };
-    format!(
-        "{} of {} matched{sample}, from {} to {}",
-        thousands(total.matched),
-        plural(total.examined, "examined record"),
-        timestamp(total.from_ms),
-        timestamp(total.to_ms)
     )
 }
 

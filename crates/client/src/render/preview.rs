@@ -220,7 +220,7 @@ fn waves(preview: &api::PreviewResponse) -> String {
     }
 }
 
-/// Rounded up to minutes. Empty if no agent changes, or the server is too old to estimate it.
+/// Rounded up to minutes. Empty if no agent changes.
 fn duration(preview: &api::PreviewResponse) -> String {
     let minutes = preview.expected_duration_ms.div_ceil(60_000);
     let time = match (minutes / 60, minutes % 60) {

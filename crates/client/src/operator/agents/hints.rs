@@ -12,7 +12,7 @@ use crate::render::text::{clean, plural};
 /// Each key takes one request.
 const KEYS_CHECKED_MAX: usize = 8;
 
-/// Without `telemetry.errors`, such agents have no error to show. An older server refuses the filter.
+/// Without `telemetry.errors`, such agents have no error to show.
 pub async fn losing_data(selector: &str, client: &Client) {
     let request = proto::api::ListAgentsRequest {
         selector: selector.to_owned(),
@@ -29,7 +29,7 @@ pub async fn losing_data(selector: &str, client: &Client) {
     }
 }
 
-/// Such agents look healthy and converged in a list. An older server refuses the filter.
+/// Such agents look healthy and converged in a list.
 pub async fn exporting_nothing(client: &Client) {
     let request = proto::api::ListAgentsRequest {
         state: "exports nothing".to_owned(),

@@ -102,7 +102,6 @@ async fn count(args: CountArgs, client: &Client, out: Output) -> Result<(), Fail
     let response = client
         .call("count agents", Agents::group_agents, &request)
         .await?;
-    search::check_supported(request.config.as_ref(), response.config)?;
     warn_unreadable(&response.unreadable);
     out.show(&response, |response, _| {
         groups::counts(response, &request.by)
@@ -196,7 +195,6 @@ async fn read_pages(
         let page = client
             .call("list agents", Agents::list_agents, &request)
             .await?;
-        search::check_supported(request.config.as_ref(), page.config)?;
         (all.total, all.config) = (page.total, page.config);
         all.unreadable_partitions = all.unreadable_partitions.max(page.unreadable_partitions);
         all.agents.extend(page.agents);

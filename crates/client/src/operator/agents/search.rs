@@ -4,7 +4,6 @@ use clap::Args;
 use otelconfig::sensitive::masks;
 use proto::api::{ConfigSearch, ConfigSearchResult};
 
-use crate::exit::{Code, Failure};
 use crate::output::notice;
 use crate::render::text::plural;
 
@@ -38,20 +37,6 @@ impl SearchArgs {
             unknown: self.unknown_config,
         };
         Some(search).filter(|it| *it != ConfigSearch::default())
-    }
-}
-
-/// An older server ignores the search and returns every agent.
-pub fn check_supported(
-    search: Option<&ConfigSearch>,
-    result: Option<ConfigSearchResult>,
-) -> Result<(), Failure> {
-    match search.is_some() && result.is_none() {
-        true => Err(Failure::new(
-            Code::Failed,
-            "the server's release has no config search: upgrade it",
-        )),
-        false => Ok(()),
     }
 }
 

@@ -162,7 +162,7 @@ pub async fn show(agent: &str, client: &Client, out: Output) -> Result<(), Failu
     out.show(&call.await?, render::detail)
 }
 
-/// Ignores errors, so that `agents get` still works against an older server without the usage service.
+/// Ignores errors, so that `agents get` still shows the rest.
 pub async fn read_if_available(uid: &str, client: &Client) -> Option<api::AgentUsageDetail> {
     let response = client
         .service::<Usage>()

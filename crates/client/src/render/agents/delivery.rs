@@ -5,7 +5,7 @@ use proto::api::{Agent, DeliveryProblem, DeliveryState, DeliveryStatus, ReasonKi
 use crate::render::text::clean;
 use crate::render::{Style, Tone};
 
-/// The server repeats the problems as these conditions, for clients of earlier releases.
+/// The server repeats the problems as these conditions.
 const CONDITIONS: [ReasonKind; 3] = [
     ReasonKind::LosingData,
     ReasonKind::Backlogged,
@@ -39,13 +39,9 @@ pub fn label(status: &DeliveryStatus) -> (Tone, &'static str) {
     failing.map_or_else(|| state_label(status.state()), problem_label)
 }
 
-/// The label of an agent that has a problem. A server before 0.6.0 sends only a condition.
+/// The label of an agent that has a problem.
 pub fn alarm(agent: &Agent) -> Option<(Tone, &'static str)> {
-    let Some(status) = &agent.delivery_status else {
-        let mut conditions = agent.condition_reasons.iter();
-        let is_losing = conditions.any(|it| it.kind() == ReasonKind::LosingData);
-        return is_losing.then(|| state_label(DeliveryState::Losing));
-    };
+    let status = agent.delivery_status.as_ref()?;
     (!status.problems.is_empty()).then(|| label(status))
 }
 
@@ -66,13 +62,9 @@ pub fn describe(status: Option<&DeliveryStatus>, style: &Style) -> String {
 
 /// The conditions that the status does not already state.
 pub fn other_conditions(agent: &Agent) -> Vec<String> {
-    let is_stated = |condition: &str| {
-        let mut reasons = agent.condition_reasons.iter();
-        agent.delivery_status.is_some()
-            && reasons.any(|it| CONDITIONS.contains(&it.kind()) && it.message == condition)
-    };
-    let others = agent.conditions.iter().filter(|it| !is_stated(it));
-    others.cloned().collect()
+    let others = agent.condition_reasons.iter();
+    let others = others.filter(|it| !CONDITIONS.contains(&it.kind()));
+    others.map(|it| it.message.clone()).collect()
 }
 
 #[cfg(test)]
@@ -81,8 +73,6 @@ mod tests {
 
     use super::*;
     use crate::render::agents::{health, tests::agent};
-
-    const RELEASED: &str = "losing data: exporter otlp (logs) has sent nothing for 2m";
 
     fn problem(state: DeliveryState, failing: bool, on_disk: bool) -> DeliveryProblem {
         DeliveryProblem {
@@ -130,20 +120,20 @@ mod tests {
     }
 
     #[test]
-    fn the_released_condition_is_shown_only_without_a_status() {
+    fn a_problem_is_not_repeated_among_the_conditions() {
         let mut agent = with(&[problem(DeliveryState::Backlog, true, true)]);
-        agent.conditions = vec![RELEASED.into(), "duplicate uid".into()];
-        agent.condition_reasons = vec![Reason {
-            kind: ReasonKind::LosingData.into(),
-            message: RELEASED.into(),
+        let conditions = [
+            (ReasonKind::LosingData, "losing data: exporter otlp"),
+            (ReasonKind::DuplicateUid, "duplicate uid"),
+        ];
+        agent.condition_reasons = Vec::from(conditions.map(|(kind, message)| Reason {
+            kind: kind.into(),
+            message: message.into(),
             ..Reason::default()
-        }];
+        }));
+
         let described = describe(agent.delivery_status.as_ref(), &Style::default());
         assert!(described.ends_with("is behind") && !described.contains('\u{1b}'));
         assert_eq!(other_conditions(&agent), ["duplicate uid"]);
-
-        agent.delivery_status = None;
-        assert_eq!(health(&agent).1, "losing data");
-        assert_eq!(other_conditions(&agent), agent.conditions);
     }
 }

@@ -85,10 +85,7 @@ fn difference(difference: &FlowDifference, names_role: bool, style: &Style) -> S
 }
 
 fn loss(loss: &QueueLoss, style: &Style) -> Option<String> {
-    let text = match loss.summary.as_str() {
-        "" => from_numbers(loss),
-        summary => clean(summary),
-    };
+    let text = clean(&loss.summary);
     if text.is_empty() {
         None
     } else if loss.records > 0 || loss.estimated_records > 0 {
@@ -98,19 +95,6 @@ fn loss(loss: &QueueLoss, style: &Style) -> Option<String> {
     } else {
         Some(text)
     }
-}
-
-/// A server of 0.4.0 sends no summary.
-fn from_numbers(loss: &QueueLoss) -> String {
-    let dropped = format!("dropped {}", plural(loss.records, "record"));
-    let parts = [
-        (loss.agents, dropped.as_str()),
-        (loss.unknown_agents, "did not report what was dropped"),
-        (loss.repeating_agents, "may send some records twice"),
-    ];
-    let parts = parts.into_iter().filter(|(agents, _)| *agents > 0);
-    let parts = parts.map(|(agents, what)| format!("{} {what}", plural(agents, "agent")));
-    parts.collect::<Vec<_>>().join(". ")
 }
 
 #[cfg(test)]
@@ -215,30 +199,5 @@ mod tests {
             loss(&stranded, &Style::default()).unwrap(),
             "data lost: about 4,475 records"
         );
-    }
-
-    #[test]
-    fn the_numbers_of_an_older_server_never_claim_that_nothing_was_lost() {
-        for ([records, agents, unknown_agents, repeating_agents], expected) in [
-            ([0, 0, 0, 0], None),
-            (
-                [830, 2, 0, 0],
-                Some("data lost: 2 agents dropped 830 records"),
-            ),
-            (
-                [0, 0, 1, 0],
-                Some("data loss unknown: 1 agent did not report what was dropped"),
-            ),
-            ([0, 0, 0, 1], Some("1 agent may send some records twice")),
-        ] {
-            let numbers = QueueLoss {
-                records,
-                agents,
-                unknown_agents,
-                repeating_agents,
-                ..QueueLoss::default()
-            };
-            assert_eq!(loss(&numbers, &Style::default()).as_deref(), expected);
-        }
     }
 }
