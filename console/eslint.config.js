@@ -15,7 +15,7 @@ export default defineConfig(
     extends: [typescript.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
     rules: {
-      // The server keeps deprecated API fields filled for old clients. They hold English text.
+      // A later release deletes the API's deprecated fields.
       '@typescript-eslint/no-deprecated': 'error',
       '@typescript-eslint/no-non-null-assertion': 'error',
     },

@@ -28,11 +28,14 @@ fn rollout(id: &str, state: &str) -> Rollout {
         converged: 1,
         ..Default::default()
     });
+    let state = format!("ROLLOUT_STATE_{}", state.to_uppercase());
     Rollout {
         id: id.into(),
         family: "pii".into(),
         to: 4,
-        state: state.into(),
+        rollout_state: proto::api::RolloutState::from_str_name(&state)
+            .unwrap_or_default()
+            .into(),
         total,
         ..Default::default()
     }
@@ -266,7 +269,7 @@ fn watch_outlives_a_lost_server_and_ends_with_the_rollout() {
         stdout
             .lines()
             .last()
-            .map(|line| line.contains(r#""state":"halted""#)),
+            .map(|line| line.contains(r#""rollout_state":"ROLLOUT_STATE_HALTED""#)),
         Some(true),
         "{stdout}"
     );

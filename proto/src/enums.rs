@@ -1,4 +1,4 @@
-//! Prints the API's enum fields by their protobuf names. Prost keeps them as numbers.
+//! Prints the API's enum fields, by their protobuf names or in words. Prost keeps them as numbers.
 
 use serde::Serializer;
 
@@ -23,15 +23,28 @@ macro_rules! named {
 // `named!` with every enum of the API, written by build.rs.
 include!(concat!(env!("OUT_DIR"), "/named_enums.rs"));
 
+/// For example, `rolled back` for `ROLLOUT_STATE_ROLLED_BACK`.
+pub fn words<E: Named>(value: E) -> String {
+    let prefix = E::default().proto_name().trim_end_matches("UNSPECIFIED");
+    let name = value.proto_name().trim_start_matches(prefix);
+    name.replace('_', " ").to_lowercase()
+}
+
 /// A value of a newer release is printed as unspecified.
 fn name_of<E: Named>(number: &i32) -> &'static str {
     E::try_from(*number).unwrap_or_default().proto_name()
 }
 
-pub fn name<E: Named, S: Serializer>(number: &i32, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn name<E: Named, S: Serializer>(
+    number: &i32,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(name_of::<E>(number))
 }
 
-pub fn names<E: Named, S: Serializer>(numbers: &[i32], serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn names<E: Named, S: Serializer>(
+    numbers: &[i32],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(numbers.iter().map(name_of::<E>))
 }

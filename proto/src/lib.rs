@@ -114,7 +114,7 @@ pub mod batch;
 pub mod cancel;
 pub mod cluster_id;
 pub mod credential;
-mod enums;
+pub mod enums;
 pub mod kept_configs;
 pub mod operator;
 pub mod pair;

@@ -6,8 +6,7 @@ use std::fmt::Display;
 
 use fleet::bucket::Bucket;
 use fleet::offer::Failure;
-use fleet::reasons::{AgentCondition, Cause, Located, Waiting, describe_gate};
-use fleet::rollout::{Check, CheckSpec, default_plan};
+use fleet::reasons::{AgentCondition, Cause, Located, Waiting};
 use proto::api::{MemberStatus, Reason, ReasonKind};
 use proto::store;
 use serde::Serialize;
@@ -183,16 +182,6 @@ fn conditions() -> Vec<Reason> {
     }
 }
 
-fn gates() -> String {
-    let mut wave = default_plan().waves.remove(0);
-    let canary = describe_gate(&wave, true);
-    wave.gate.checks.push(CheckSpec::observe(Check::Flow));
-    wave.gate
-        .checks
-        .push(CheckSpec::gate(Check::Manual("sre".into())));
-    format!("# Gates\n\n{canary}\n{}\n", describe_gate(&wave, false))
-}
-
 #[test]
 fn every_reason_has_a_kind_and_its_sentence_is_on_the_page() {
     let (mut page, mut kinds) = (String::new(), BTreeSet::new());
@@ -212,7 +201,6 @@ fn every_reason_has_a_kind_and_its_sentence_is_on_the_page() {
         }
         page.push('\n');
     }
-    page += &gates();
     let in_api = (1..1000).filter(|kind| ReasonKind::try_from(*kind).is_ok());
     assert_eq!(kinds, in_api.collect());
     if std::env::var_os("MUSTER_BLESS").is_some() {

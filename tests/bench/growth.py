@@ -58,7 +58,7 @@ def roll_out_families(server: servers.Muster, count: int) -> None:
 def wait_until_ended(server: servers.Muster, every_s: float = 2) -> None:
     def is_ended() -> bool:
         listed = server.call("RolloutService/ListRollouts", openOnly=True, pageSize=1).get("rollouts", [])
-        if any(it["state"] in ("halted", "paused") for it in listed):
+        if any(it["rolloutState"] in ("ROLLOUT_STATE_HALTED", "ROLLOUT_STATE_PAUSED") for it in listed):
             raise SystemExit(server.cli("rollout", "list"))
         return not listed
 

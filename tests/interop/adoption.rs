@@ -1,5 +1,7 @@
 //! Taking over collectors that already work.
 
+use system_tests::states::StateName;
+
 use serde_json::json;
 
 use crate::fleet::{arrives, history, kinds, watch};
@@ -45,7 +47,7 @@ fn keeps_its_config(options: &[&str]) {
     );
 
     let rollout = watch(&site.cli, &site.roll_out("web")).rollout;
-    assert_eq!(rollout["state"], "rolled back", "{rollout:#}");
+    assert_eq!(rollout.state_name(), "rolled back", "{rollout:#}");
     assert_eq!(rollout["total"]["returned"], 1, "{rollout:#}");
     assert!(
         rollout["errors"].to_string().contains("timeuot"),

@@ -101,8 +101,8 @@ impl Awkward {
         approved(site);
         leaving.store(true, Ordering::Relaxed);
         eventually_blocking(SOON, "the last agent of a family to go", || {
-            let link = site.agent("empty")["agent"]["link"].take();
-            holds(link != "connected", link)
+            let link = site.agent("empty")["agent"]["connection"].take();
+            holds(link != "CONNECTION_CONNECTED", link)
         });
         Awkward {
             hosts,

@@ -1,5 +1,7 @@
 //! `spec.durability` on a real collector. The ground-truth suite counts the records.
 
+use system_tests::states::StateName;
+
 use serde_json::{Value, json};
 
 use crate::fleet::watch;
@@ -41,7 +43,7 @@ fn the_generated_config_runs_without_drift_and_an_unwritable_directory_stops_at_
     let below_a_file = site.file("file", "") + "/queues";
     site.store("web", &spec(&below_a_file));
     let stopped = watch(&site.cli, &site.roll_out("web")).rollout;
-    assert_eq!(stopped["state"], "rolled back", "{stopped:#}");
+    assert_eq!(stopped.state_name(), "rolled back", "{stopped:#}");
     let error = stopped["errors"][0]["error"].as_str().unwrap();
     assert!(
         error.contains(&below_a_file) && error.contains("not a directory"),

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use system_tests::server::{Server, free_address, get};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::counts::contains;
@@ -126,7 +127,9 @@ fn each_cause_shows_in_the_list_on_the_agent_and_beside_the_gate_until_it_is_rep
     );
     assert_eq!(causes(&site.agent("web-1")["collector_errors"]), expected);
     assert_eq!(
-        ended(&site.cli, &["rollout", "watch", FAMILY]).rollout["state"],
+        ended(&site.cli, &["rollout", "watch", FAMILY])
+            .rollout
+            .state_name(),
         "halted"
     );
     eventually_blocking(SOON, "the agent to lose data", || {
@@ -146,7 +149,7 @@ fn each_cause_shows_in_the_list_on_the_agent_and_beside_the_gate_until_it_is_rep
             && conditions.len() == 1
             && conditions.iter().all(has_ended);
         holds(
-            is_well && detail["agent"]["state"] == "converged",
+            is_well && detail["agent"].state_name() == "converged",
             json!([detail["agent"], detail["collector_errors"]]),
         )
     });

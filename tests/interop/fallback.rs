@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{Fleet, ROLLOUT, Transport, history, kinds, roll_out, watch};
@@ -66,9 +67,9 @@ fn last_good_one_runs(transport: Transport) {
     fleet.bob.ok(&["agents", "restart", &canary.name]);
     eventually_blocking(ROLLOUT, "the fallback to be seen", || {
         let agent = fleet.agent(&canary.name)["agent"].take();
-        let kinds = agent["drift"].as_array().cloned().unwrap_or_default();
+        let kinds = agent["drift_kinds"].as_array().cloned().unwrap_or_default();
         holds(
-            kinds.contains(&"fallback".into()) && agent["healthy"] == true,
+            kinds.contains(&"DRIFT_KIND_FALLBACK".into()) && agent["healthy"] == true,
             agent,
         )
     });
@@ -101,13 +102,13 @@ fn crashes_until_taken_back(transport: Transport) {
     fleet.alice.ok(&["rollout", "rollback", &rollout]);
     let ended = watch(&fleet.alice, &rollout);
     assert_eq!(
-        (ended.output.code, &ended.rollout["state"]),
-        (7, &"rolled back".into()),
+        (ended.output.code, &*ended.rollout.state_name()),
+        (7, "rolled back"),
         "{ended:#?}"
     );
     eventually_blocking(SOON, "the canary to run revision 1", || {
         let detail = fleet.agent(&canary.name);
-        let back = detail["agent"]["revision"] == 1 && detail["agent"]["state"] == "converged";
+        let back = detail["agent"]["revision"] == 1 && detail["agent"].state_name() == "converged";
         holds(back, detail)
     });
     let refused = &fleet.agent(&canary.name)["refused"];
@@ -123,7 +124,7 @@ fn goes_back_by_itself(transport: Transport) {
     eventually_blocking(ROLLOUT, "the canary to be back", || {
         let detail = fleet.agent(&canary.name);
         let agent = &detail["agent"];
-        let back = agent["state"] == "rolled back"
+        let back = agent.state_name() == "rolled back"
             && agent["healthy"] == true
             && agent["reported_hash"] != agent["delivery_hash"];
         holds(back, detail)
@@ -138,10 +139,10 @@ fn goes_back_by_itself(transport: Transport) {
     // It runs what it gets back already, so that nothing is sent.
     fleet.alice.ok(&["rollout", "rollback", &rollout]);
     let ended = watch(&fleet.alice, &rollout);
-    assert_eq!(ended.rollout["state"], "rolled back", "{ended:#?}");
+    assert_eq!(ended.rollout.state_name(), "rolled back", "{ended:#?}");
     let detail = fleet.agent(&canary.name);
     assert_eq!(detail["agent"]["revision"], 1, "{detail:#}");
-    assert_eq!(detail["agent"]["state"], "converged", "{detail:#}");
+    assert_eq!(detail["agent"].state_name(), "converged", "{detail:#}");
     assert_eq!(before, canary.collector(), "its collector was restarted");
     fleet.sink.after(0, &fleet.send("after", 3));
     fleet.alice.ok(&["audit", "verify"]);
@@ -165,8 +166,8 @@ fn halts<'a>(fleet: &'a Fleet, agent: &str) -> (&'a Supervisor, String) {
     fleet.apply("gateway", agent);
     let ended = roll_out(&fleet.alice, "holding");
     assert_eq!(
-        (ended.output.code, &ended.rollout["state"]),
-        (7, &"halted".into()),
+        (ended.output.code, &*ended.rollout.state_name()),
+        (7, "halted"),
         "{ended:#?}"
     );
     let mut canaries = Vec::new();
@@ -175,7 +176,7 @@ fn halts<'a>(fleet: &'a Fleet, agent: &str) -> (&'a Supervisor, String) {
         if detail["agent"]["revision"] == 2 {
             canaries.push(agent);
         } else {
-            assert_eq!(detail["agent"]["state"], "converged", "{detail:#}");
+            assert_eq!(detail["agent"].state_name(), "converged", "{detail:#}");
         }
     }
     let [canary] = canaries[..] else {
@@ -187,7 +188,7 @@ fn halts<'a>(fleet: &'a Fleet, agent: &str) -> (&'a Supervisor, String) {
 /// Offered revision 2 once, failed with it for this reason, refuses it from then on, and all of that is shown.
 fn failed(fleet: &Fleet, canary: &Supervisor, state: &str, why: &str) -> Value {
     let detail = fleet.agent(&canary.name);
-    assert_eq!(detail["agent"]["state"], state, "{detail:#}");
+    assert_eq!(detail["agent"].state_name(), state, "{detail:#}");
     assert_eq!(detail["delivery"]["offers"], 1, "{detail:#}");
     let refused = detail["refused"].as_array().unwrap();
     assert_eq!(refused.len(), 1, "{detail:#}");

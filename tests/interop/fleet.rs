@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use system_tests::cli::{Cli, Output};
 use system_tests::server::{Server, free_address};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::logs::{self, Sink, Stream};
@@ -209,7 +210,7 @@ impl Ended {
     /// An overlay's rollout has completed, and so many collectors still lack its masking.
     pub fn left_exposed(&self, collectors: usize) {
         let Output { code, stderr, .. } = &self.output;
-        assert_eq!(self.rollout["state"], "completed", "{self:#?}");
+        assert_eq!(self.rollout.state_name(), "completed", "{self:#?}");
         let verdict = format!("Exposed: {collectors} collector");
         assert!(
             *code == 9 && stderr.contains(&verdict),
@@ -219,8 +220,8 @@ impl Ended {
 
     pub fn completed(&self) {
         assert_eq!(
-            (self.output.code, &self.rollout["state"]),
-            (0, &"completed".into()),
+            (self.output.code, &*self.rollout.state_name()),
+            (0, "completed"),
             "{self:#?}"
         );
     }
@@ -256,7 +257,7 @@ pub fn arrives(cli: &Cli, name: &str) {
     eventually_blocking(ARRIVAL, &format!("{name} in the inventory"), || {
         let found = cli.run(&["agents", "get", name, "-o", "json"]);
         let detail: Value = serde_json::from_str(&found.stdout).map_err(|_| found.stderr)?;
-        let there = detail["agent"]["link"] == "connected"
+        let there = detail["agent"]["connection"] == "CONNECTION_CONNECTED"
             && detail["agent"]["healthy"] == true
             && detail["components"]
                 .as_array()

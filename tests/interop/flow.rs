@@ -11,6 +11,7 @@ use system_tests::cli::Cli;
 use system_tests::manifest::{family, plan, role};
 use system_tests::network::in_own_network;
 use system_tests::server::{Server, free_address, get};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{self, Ended, FAMILY, ROLLOUT, STARTING, arrives};
@@ -263,7 +264,7 @@ fn is_stopped_with(backend: Option<SocketAddr>, processor: &str, exporters: &str
     );
     let ended = fleet::roll_out(&site.cli, "quick");
     println!("{}", site.cli.ok(&["rollout", "get", FAMILY]));
-    assert_eq!(ended.rollout["state"], "rolled back", "{ended:#?}");
+    assert_eq!(ended.rollout.state_name(), "rolled back", "{ended:#?}");
     let cause = &ended.rollout["causes"][0];
     assert_eq!(cause["kind"], "REASON_KIND_FLOW_REGRESSION", "{cause}");
     assert!(cause["role"] == "agent" && cause["wave"] == 1, "{cause}");
@@ -388,7 +389,7 @@ fn own_metrics_use_the_token_and_private_ca_and_keep_port_8888() {
             !detail.to_string().contains(&site.token),
             "the token is in a config"
         );
-        assert_eq!(detail["agent"]["state"], "converged", "{detail:#}");
+        assert_eq!(detail["agent"].state_name(), "converged", "{detail:#}");
         assert_eq!(
             site.cli.json(&["families", "get", FAMILY])["family"]["drift"],
             json!([])

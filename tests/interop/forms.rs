@@ -6,6 +6,7 @@ use std::time::Duration;
 use otelconfig::value::Value;
 use serde_json::json;
 use system_tests::server::free_address;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ROLLOUT, STARTING, arrives, watch};
@@ -98,14 +99,16 @@ fn failure(site: &Site, name: &str) -> Option<String> {
         holds(answered, &detail["agent"]).map(|()| detail)
     });
     let (agent, compared) = (&detail["agent"], &detail["delivery"]["effective"]);
-    let converged = agent["state"] == "converged"
+    let converged = agent.state_name() == "converged"
         && agent["revision"] == 1
         && detail["drift"] == json!([])
         && compared != "cannot be compared";
     (!converged).then(|| {
         format!(
             "{name}: {} {compared} {} {}",
-            agent["state"], detail["drift"], detail["refused"]
+            agent.state_name(),
+            detail["drift"],
+            detail["refused"]
         )
     })
 }

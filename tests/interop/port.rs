@@ -4,6 +4,7 @@
 //! is restarted is lost. The next revision closes that port.
 
 use serde_json::Value;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{FAMILY, Fleet, ROLLOUT, Transport, history, kinds, watch};
@@ -65,7 +66,7 @@ fn new_port_is_taken_back_from_the_agents_first_without_a_lost_record_over_webso
         eventually_blocking(ROLLOUT, "everyone to run revision 2", || {
             let agent = fleet.agent(&supervisor.name)["agent"].take();
             holds(
-                agent["revision"] == 2 && agent["state"] == "converged",
+                agent["revision"] == 2 && agent.state_name() == "converged",
                 agent,
             )
         });
@@ -75,8 +76,8 @@ fn new_port_is_taken_back_from_the_agents_first_without_a_lost_record_over_webso
     fleet.alice.ok(&["rollout", "rollback", id]);
     let ended = watch(&fleet.alice, id);
     assert_eq!(
-        (ended.output.code, &ended.rollout["state"]),
-        (7, &"rolled back".into()),
+        (ended.output.code, &*ended.rollout.state_name()),
+        (7, "rolled back"),
         "{ended:#?}"
     );
     let gateway = change(&fleet, &fleet.gateway.name, 1);

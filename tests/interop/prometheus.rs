@@ -8,6 +8,7 @@ use proto::api::PreviewRequest;
 use system_tests::manifest::plan;
 use system_tests::scene::{PATIENCE, Scene};
 use system_tests::server::free_address;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 const FAILED: &str = "otelcol_exporter_send_failed_spans_total";
@@ -303,10 +304,9 @@ async fn a_rollout_halts_at_ten_thousand_failures_and_keeps_showing_why() {
         }
         scene.several_polls().await;
         let rollout = scene.cli.json(&["rollout", "get", &id]);
-        let answer = rollout["roles"][0]["waves"][0]["checks"][1]["answer"]
-            .as_str()
-            .unwrap();
-        assert!(answer.starts_with("fail: "), "{answer}");
+        let result = &rollout["roles"][0]["waves"][0]["checks"][1]["result"];
+        assert_eq!(result["outcome"], "OUTCOME_FAIL", "{result}");
+        let answer = result["reason"].as_str().unwrap();
 
         // Prometheus extrapolates a rate, which can change its last digits.
         let before_bound = answer.strip_suffix(", expected < 1)").expect(answer);
@@ -336,12 +336,12 @@ async fn missing_and_partial_data_hold_the_rollout() {
     assert_results(&scene, &cases).await;
     let id = scene.start("p0").await;
     let held = scene.until(&id, "the gate to report partial data", |rollout| {
-        let mut waves = rollout.roles.iter().flat_map(|role| &role.waves);
-        waves.any(|wave| {
-            wave.verdict.starts_with("inconclusive") && wave.verdict.contains("partial data")
+        let waves = rollout.roles.iter().flat_map(|role| &role.waves);
+        waves.flat_map(|wave| &wave.result).any(|it| {
+            it.outcome() == proto::api::Outcome::Inconclusive && it.reason.contains("partial data")
         })
     });
-    assert_eq!(held.await.state, "running");
+    assert_eq!(held.await.state_name(), "running");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{Ended, FAMILY, manifest, roll_out};
@@ -41,7 +42,7 @@ fn python_client_takes_a_config_and_its_goodbye_is_heard() {
         .collect();
     assert_eq!(bodies, [&Value::from(sent)], "{config:#}");
     assert_eq!(config["hash"], agent(&cli)["delivery_hash"], "{config:#}");
-    assert_eq!(agent(&cli)["state"], "converged", "{:#}", agent(&cli));
+    assert_eq!(agent(&cli).state_name(), "converged", "{:#}", agent(&cli));
     assert_eq!(python.events("config").len(), 1, "offered once");
     assert!(
         python.events("error").is_empty(),
@@ -51,7 +52,7 @@ fn python_client_takes_a_config_and_its_goodbye_is_heard() {
 
     python.stop();
     eventually_blocking(SOON, "the goodbye", || {
-        holds(agent(&cli)["link"] == "left", agent(&cli))
+        holds(agent(&cli)["connection"] == "CONNECTION_LEFT", agent(&cli))
     });
 }
 

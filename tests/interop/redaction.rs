@@ -1,5 +1,7 @@
 //! The story Muster is for: personal data in the logs, one command, no more personal data in the logs.
 
+use system_tests::states::StateName;
+
 use serde_json::Value;
 
 use crate::fleet::{FAMILY, Fleet, Transport};
@@ -91,7 +93,7 @@ fn is_in_inventory(fleet: &Fleet, transport: Transport) {
         assert_eq!(agent["service"], "otelcol-test", "{agent:#}");
         assert_eq!(agent["os"], "linux", "{agent:#}");
         assert_eq!(agent["transport"], word, "{agent:#}");
-        assert_eq!(agent["state"], "unassigned", "{agent:#}");
+        assert_eq!(agent.state_name(), "unassigned", "{agent:#}");
         assert_eq!(agent["healthy"], true, "{agent:#}");
     }
     for supervisor in fleet.supervisors() {
@@ -125,7 +127,7 @@ fn runs_what_was_sent(fleet: &Fleet, revision: u64) {
     for supervisor in fleet.supervisors() {
         let detail = fleet.agent(&supervisor.name);
         let agent = &detail["agent"];
-        assert_eq!(agent["state"], "converged", "{detail:#}");
+        assert_eq!(agent.state_name(), "converged", "{detail:#}");
         assert_eq!(agent["revision"], revision, "{agent:#}");
         assert_eq!(agent["delivery_hash"], agent["reported_hash"], "{agent:#}");
         assert_eq!(detail["delivery"]["offers"], 1, "{detail:#}");
@@ -162,7 +164,7 @@ fn is_previewed(preview: &Value) {
     assert_eq!(roles, ["gateway", "agent"], "{preview:#}");
     for group in preview["groups"].as_array().unwrap() {
         assert!(
-            group["diff"].as_str().unwrap().contains("redaction"),
+            group["changes"].to_string().contains("redaction"),
             "{group:#}"
         );
         assert!(

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{Fleet, Transport, arrives, history, kinds};
@@ -102,7 +103,7 @@ fn restarts_are_told_apart(transport: Transport) {
 
     let detail = fleet.agent(NAME);
     assert_eq!(detail["agent"]["uid"], uid, "{detail:#}");
-    assert_eq!(detail["agent"]["state"], "converged", "{detail:#}");
+    assert_eq!(detail["agent"].state_name(), "converged", "{detail:#}");
     let all = history(&fleet.alice, NAME);
     assert!(!kinds(&all).contains(&"drifted"), "{all:#?}");
     assert_eq!(
@@ -133,7 +134,7 @@ fn healthy(fleet: &Fleet) {
     eventually_blocking(LOSS, "a healthy collector", || {
         let agent = fleet.agent(NAME)["agent"].take();
         holds(
-            agent["healthy"] == true && agent["state"] == "converged",
+            agent["healthy"] == true && agent.state_name() == "converged",
             agent,
         )
     });

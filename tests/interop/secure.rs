@@ -3,6 +3,7 @@
 use serde_json::json;
 use system_tests::cli::Cli;
 use system_tests::server::Server;
+use system_tests::states::StateName;
 
 use crate::fleet::{self, arrives, manifest};
 use crate::logs::{self, PERSONAL, Sink};
@@ -67,7 +68,7 @@ fn is_configured(scheme: &str, transport: &str) {
     cli.apply(&manifest(&home, "gateway-redacted", "agent-redacted"));
     fleet::roll_out(&cli, "quick").completed();
     assert_eq!(
-        cli.json(&["agents", "get", "gateway-0"])["agent"]["state"],
+        cli.json(&["agents", "get", "gateway-0"])["agent"].state_name(),
         json!("converged")
     );
     logs::send(supervisor.otlp, "secret-0");

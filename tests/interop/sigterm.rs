@@ -5,6 +5,7 @@ use std::time::Duration;
 use muster_loadtest::{Fleet, FleetConfig};
 use system_tests::manifest::{family, plan, role};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ROLLOUT, arrives};
@@ -50,7 +51,7 @@ async fn sigterm_during_a_soak_does_not_halt_the_rollout() {
     let until = |what: &str, bucket: &str, members: u64| {
         eventually_blocking(ROLLOUT, what, || {
             let rollout = cli.json(&["rollout", "get", "logs"]);
-            let state = rollout["state"].as_str().unwrap();
+            let state = &*rollout.state_name();
             assert!(["planned", "running"].contains(&state), "{rollout:#}");
             holds(rollout["total"][bucket] == members, &rollout["total"])
         });

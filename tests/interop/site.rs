@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use system_tests::cli::{Cli, Output};
 use system_tests::manifest::plan;
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ROLLOUT, arrives, watch};
@@ -161,7 +162,7 @@ impl Site {
     pub fn until(&self, name: &str, state: &str) {
         eventually_blocking(ROLLOUT, state, || {
             let agent = self.agent(name)["agent"].take();
-            holds(agent["state"] == state, agent)
+            holds(agent.state_name() == state, agent)
         });
     }
 }

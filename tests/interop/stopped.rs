@@ -1,6 +1,7 @@
 //! Collectors that a person stops, which is the one act that sends a supervisor an empty config.
 
 use serde_json::Value;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{Fleet, Transport, history, kinds};
@@ -24,7 +25,10 @@ fn collector_is_stopped_by_order_of_an_admin_and_runs_again_when_the_order_is_ta
     let stopped = in_state(&fleet, "stopped");
     assert_eq!(agent.collector(), None, "{stopped:#}");
     assert!(!listens(agent.otlp), "{stopped:#}");
-    assert_eq!(stopped["agent"]["link"], "connected", "{stopped:#}");
+    assert_eq!(
+        stopped["agent"]["connection"], "CONNECTION_CONNECTED",
+        "{stopped:#}"
+    );
     assert_eq!(stopped["agent"]["healthy"], true, "{stopped:#}");
 
     fleet.admin.ok(&["agents", "start", NAME]);
@@ -61,7 +65,7 @@ fn collector_is_stopped_by_order_of_an_admin_and_runs_again_when_the_order_is_ta
 fn in_state(fleet: &Fleet, state: &str) -> Value {
     eventually_blocking(SOON, &format!("{NAME} {state}"), || {
         let detail = fleet.agent(NAME);
-        let there = detail["agent"]["state"] == state && detail["agent"]["healthy"] == true;
+        let there = detail["agent"].state_name() == state && detail["agent"]["healthy"] == true;
         holds(there, &detail).map(|()| detail)
     })
 }

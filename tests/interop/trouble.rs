@@ -1,5 +1,6 @@
 //! What goes wrong in the middle of a rollout: a config that the collector refuses, and a server that dies.
 
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{FAMILY, Fleet, ROLLOUT, Transport, history, kinds, watch};
@@ -31,8 +32,8 @@ fn stops_at_the_canary(transport: Transport) {
     fleet.apply("gateway", "agent-bad");
     let ended = fleet.roll_out();
     assert_eq!(
-        (ended.output.code, &ended.rollout["state"]),
-        (7, &"rolled back".into()),
+        (ended.output.code, &*ended.rollout.state_name()),
+        (7, "rolled back"),
         "{ended:#?}"
     );
     // The collector's own words, once for the group of agents that say them.
@@ -54,7 +55,7 @@ fn stops_at_the_canary(transport: Transport) {
             || {
                 let detail = fleet.agent(&agent.name);
                 let back = detail["agent"]["revision"] == 1
-                    && detail["agent"]["state"] == "converged"
+                    && detail["agent"].state_name() == "converged"
                     && detail["agent"]["delivery_hash"] == detail["agent"]["reported_hash"];
                 holds(back, &detail).map(|()| detail)
             },

@@ -57,8 +57,9 @@ class Company:
             self.namespace.kubectl("rollout", "status", f"{mode}/{release}", "--timeout=5m")
 
     def wait_for_agents(self, state: str) -> None:
+        wanted = [f"AGENT_STATE_{state.upper().replace(' ', '_')}"] * 5
         eventually(
-            f"five agents that are {state}", lambda: [it["state"] for it in self.admin.agents("*")] == [state] * 5
+            f"five agents that are {state}", lambda: [it["agent_state"] for it in self.admin.agents("*")] == wanted
         )
 
     def manage(self, release: str) -> None:

@@ -153,12 +153,12 @@ def test_a_role_configures_collectors_through_the_bridge_and_deletes_only_its_ow
             eventually("the reason", lambda: any(withheld in it for it in fleet.agent()["conditions"]))
             assert "late" in fleet.verbosities()
             namespace.kubectl("label", "opentelemetrycollector", "late", "opentelemetry.io/opamp-managed-")
-            eventually("the stable revision", lambda: fleet.agent()["state"] == "converged")
+            eventually("the stable revision", lambda: fleet.agent()["agent_state"] == "AGENT_STATE_CONVERGED")
             assert sorted(fleet.verbosities()) == ["edge", "late", "theirs", "watched"]
 
             edit = {"spec": {"config": {"exporters": {"debug": {"verbosity": "basic"}}}}}
             namespace.kubectl("patch", "opentelemetrycollector", "edge", "--type=merge", "-p", json.dumps(edit))
-            eventually("drift", lambda: fleet.agent()["state"] == "drifted")
+            eventually("drift", lambda: fleet.agent()["agent_state"] == "AGENT_STATE_DRIFTED")
 
 
 def first_rollouts(fleet: Fleet) -> None:
@@ -176,6 +176,6 @@ def first_rollouts(fleet: Fleet) -> None:
 
     fleet.roll_out(edge=resource("normal"), extra=resource("normal"))
     assert fleet.verbosities() == {"edge": "normal", "extra": "normal", **others}
-    assert fleet.agent()["state"] == "converged"
+    assert fleet.agent()["agent_state"] == "AGENT_STATE_CONVERGED"
     fleet.roll_out(edge=resource("detailed"))
     assert fleet.verbosities() == {"edge": "detailed", **others}

@@ -103,7 +103,7 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     assert (
         rollout["created_ms"] / 1000 < restarted < max(pod.created for pod in replacements) < rollout["ended_ms"] / 1000
     )
-    assert [(agent["state"], agent["revision"]) for agent in admin.agents("*")] == [("converged", 2)] * 6
+    assert [(agent["agent_state"], agent["revision"]) for agent in admin.agents("*")] == [("AGENT_STATE_CONVERGED", 2)] * 6
     namespace.assert_no_crashes("muster", "server", "gateway")
     assert offer_log("muster-collectors-agent.fleet.svc", "sent through both roles")
     gateways = namespace.pods("muster-collectors", "gateway")
@@ -164,7 +164,7 @@ def test_agents_accept_data_through_a_restart_and_while_muster_is_down(world: Wo
     admin.wait_until_healthy()
     # The replaced pods count until they are lost. That takes up to 20 s and four timeouts of 90 s on a busy server.
     eventually(
-        "the family's config", lambda: [it["state"] for it in admin.agents("role = agent")] == ["converged"] * 3, 400
+        "the family's config", lambda: [it["agent_state"] for it in admin.agents("role = agent")] == ["AGENT_STATE_CONVERGED"] * 3, 400
     )
 
 
@@ -195,4 +195,4 @@ def test_a_config_that_closes_a_port_or_exhausts_memory_is_stopped(world: World)
     assert not all(offer_log(pod.ip, "x" * 4_000_000, timeout=30) for _ in range(100)), "the canary survived 400 MB"
     assert admin.attempt("rollout", "watch", "kubernetes", "--timeout=2m").returncode == 7
     rollout = admin.json("rollout", "get", "kubernetes")
-    assert rollout["state"] == "rolled back" and "crashed" in rollout["cause"], rollout
+    assert rollout["rollout_state"] == "ROLLOUT_STATE_ROLLED_BACK" and "crashed" in rollout["cause"], rollout

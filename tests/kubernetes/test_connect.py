@@ -251,7 +251,7 @@ def test_the_starter_and_adopted_collectors_share_a_muster_in_either_order(world
         with Application(source, pods) as application:
             backend.wait_for_more(source)
         backend.assert_complete(source, application.accepted)
-    assert [it["state"] for it in admin.agents("k8s.cluster.name = old")] == ["unassigned"] * 2
+    assert [it["agent_state"] for it in admin.agents("k8s.cluster.name = old")] == ["AGENT_STATE_UNASSIGNED"] * 2
 
     assert_a_loop_is_not_flowing(company)
     run("helm", "-n", namespace.name, "uninstall", "before", "after", starter.CHART)

@@ -40,7 +40,7 @@ class Fleet:
 
     def revisions(self) -> set[int]:
         """Those that collectors have converged on."""
-        return {it["revision"] for it in self.company.admin.agents("*") if it["state"] == "converged"}
+        return {it["revision"] for it in self.company.admin.agents("*") if it["agent_state"] == "AGENT_STATE_CONVERGED"}
 
 
 def taint(company: Company) -> Json:
@@ -71,7 +71,7 @@ def mask_with_a_newcomer(fleet: Fleet, letter: str) -> None:
 
     printed = fleet.start_on(node, "newcomer")
     eventually("the newcomer", lambda: admin.agents(f"k8s.node.name = {node}"))
-    assert admin.json("rollout", "get", "overlay/personal-data")["state"] != "completed"
+    assert admin.json("rollout", "get", "overlay/personal-data")["rollout_state"] != "ROLLOUT_STATE_COMPLETED"
     admin.run("rollout", "watch", "overlay/personal-data", "--timeout=6m")
     print(backend.assert_complete("newcomer", printed()))
 
@@ -97,7 +97,7 @@ def edit_and_undo(fleet: Fleet, timeout: str) -> None:
 
     time.sleep(10)
     admin.run("rollout", "undo", fleet.family, "--yes")
-    eventually("the undo", lambda: admin.json("rollout", "get", fleet.family)["state"] == "rolled back", 240)
+    eventually("the undo", lambda: admin.json("rollout", "get", fleet.family)["rollout_state"] == "ROLLOUT_STATE_ROLLED_BACK", 240)
     eventually("the earlier revision", lambda: fleet.revisions() == before, 240)
 
 

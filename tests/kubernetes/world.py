@@ -163,7 +163,7 @@ class Cli:
     def agents(self, selector: str) -> list[Json]:
         """The connected agents that match."""
         agents = self.json("agents", "list", "-l", selector)["agents"]
-        return [agent for agent in agents if agent["link"] == "connected"]
+        return [agent for agent in agents if agent["connection"] == "CONNECTION_CONNECTED"]
 
     def assert_protected(self, *options: str) -> str:
         """Waits for the counts that are still on their way, and returns the verdict's line."""

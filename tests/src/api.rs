@@ -127,7 +127,7 @@ impl Api {
             ..Default::default()
         };
         let preview = self.families.clone().preview(request).await?.into_inner();
-        let far = preview.members > preview.reach_limit || !preview.takeovers.is_empty();
+        let far = preview.members > preview.reach_limit || !preview.takeover_counts.is_empty();
         let request = StartRolloutRequest {
             family: family.to_owned(),
             plan: plan.to_owned(),

@@ -13,6 +13,7 @@ use crate::cli::Cli;
 use crate::grants::{Acts, unexplained};
 use crate::manifest::{config, family, role};
 use crate::scene::{assert_adds_up, plans};
+use crate::states::StateName;
 use crate::wait::{SOON, eventually, holds};
 
 /// For everything that waits for an election, on a loaded machine.
@@ -118,16 +119,16 @@ impl Crowd {
                 .map_err(|status| status.to_string())?;
             assert_adds_up(&rollout);
             // It goes no further by itself.
-            if rollout.state == "halted" {
+            if rollout.state_name() == "halted" {
                 panic!("{}\n{}", rollout.cause, self.tells_of_failed().await);
             }
             holds(
-                rollout.state == "completed",
+                rollout.state_name() == "completed",
                 (
-                    &rollout.state,
+                    &rollout.state_name(),
                     &rollout.cause,
                     &rollout.total,
-                    &rollout.waiting,
+                    &rollout.waiting_reasons,
                 ),
             )
         })
@@ -138,8 +139,8 @@ impl Crowd {
     async fn tells_of_failed(&self) -> String {
         let agents = self.api.list("").await;
         let failed = agents.iter().filter(|agent| {
-            let state = agent.state.as_str();
-            ["failed", "no answer", "rolled back", "not reached"].contains(&state)
+            let state = agent.state_name();
+            ["failed", "no answer", "rolled back", "not reached"].contains(&state.as_str())
         });
         let mut told = String::new();
         for agent in failed {
@@ -237,7 +238,9 @@ impl Crowd {
         let mut lost = Vec::new();
         for agent in &agents {
             let seen = self.api.agent(&agent.name).await;
-            if agent.link == "lost" || seen.history.iter().any(|was| was.kind == "lost") {
+            if agent.connection() == proto::api::Connection::Lost
+                || seen.history.iter().any(|was| was.kind == "lost")
+            {
                 lost.push((seen.agent, seen.number, seen.history));
             }
         }

@@ -25,4 +25,5 @@ pub mod regions;
 pub mod scene;
 pub mod server;
 mod shim;
+pub mod states;
 pub mod wait;

@@ -13,6 +13,7 @@ use crate::api::Api;
 use crate::cli::Cli;
 use crate::manifest::{Role, config, family, plan, role};
 use crate::server::Server;
+use crate::states::StateName;
 use crate::wait::{SOON, eventually, holds};
 
 /// The marker of configs that scripted agents do not like.
@@ -182,7 +183,7 @@ impl Scene {
     /// Waits until the rollout is in this state; its figures add up whenever looked at.
     pub async fn state(&self, id: &str, state: &str) -> Rollout {
         self.until(id, &format!("rollout {state}"), |rollout| {
-            rollout.state == state
+            rollout.state_name() == state
         })
         .await
     }
@@ -192,10 +193,10 @@ impl Scene {
             let rollout = self.api.rollout(id).await;
             assert_adds_up(&rollout);
             let seen = (
-                &rollout.state,
+                &rollout.state_name(),
                 &rollout.cause,
                 &rollout.total,
-                &rollout.waiting,
+                &rollout.waiting_reasons,
             );
             holds(reached(&rollout), seen).map(|()| rollout)
         })
@@ -218,8 +219,8 @@ impl Scene {
         agent.sleep(long).await;
         let uid = agent.uid().to_string();
         eventually(SOON, "the sleeper to be lost", async || {
-            let link = self.api.agent(&uid).await.agent.unwrap().link;
-            holds(link == "lost", link)
+            let link = self.api.agent(&uid).await.agent.unwrap().connection();
+            holds(link == proto::api::Connection::Lost, link)
         })
         .await;
     }

@@ -13,6 +13,7 @@ use system_tests::cli::{Cli, Output};
 use system_tests::raw::{Http, Script};
 use system_tests::scene::Scene;
 use system_tests::server::Server;
+use system_tests::states::StateName;
 
 const MARKUP: &str = "<script>alert('ü')</script>";
 
@@ -170,7 +171,7 @@ async fn a_certificate_names_exceptions_and_stays_true_when_the_fleet_moves_on()
     ]);
     let id = scene
         .until("edge", "the second start", |rollout| {
-            rollout.id != id && rollout.state == "running"
+            rollout.id != id && rollout.state_name() == "running"
         })
         .await
         .id;

@@ -7,6 +7,7 @@ use serde_json::Value;
 use system_tests::manifest::{Role, config, family, role};
 use system_tests::raw::{Http, Script, components, offer};
 use system_tests::scene::{PATIENCE, Scene, plans};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually, holds};
 
 /// The family "edge" with more keys in its spec, and the plans.
@@ -51,12 +52,12 @@ async fn a_draft_is_shown_with_what_is_wrong_and_started_once_it_passes_every_ch
     assert!(said.contains("family/edge r1 created, a draft"), "{said}");
 
     let draft = revision(&scene);
-    assert_eq!(draft["state"], "draft", "{draft:#}");
-    assert_eq!(draft["findings"][0]["severity"], "error", "{draft:#}");
+    assert_eq!(draft.state_name(), "draft", "{draft:#}");
+    assert_eq!(draft["findings"][0]["level"], "SEVERITY_ERROR", "{draft:#}");
     let preview = scene.cli.json(&["preview", "edge", "--plan", "quick"]);
     assert_eq!(preview["members"], 4, "{preview:#}");
     assert!(preview["findings"].to_string().contains("nosuch"));
-    assert!(preview["needs"].to_string().contains("is a draft"));
+    assert!(preview["requirements"].to_string().contains("is a draft"));
     for refused in [
         &["rollout", "start", "edge", "--plan", "quick", "--yes"][..],
         &["families", "validate", "edge"],
@@ -88,7 +89,7 @@ async fn a_draft_is_shown_with_what_is_wrong_and_started_once_it_passes_every_ch
     label(&scene, 1, "also-");
     let said = scene.cli.ok(&["families", "validate", "edge"]);
     assert!(said.contains("edge r2 is validated"), "{said}");
-    assert_eq!(revision(&scene)["state"], "validated");
+    assert_eq!(revision(&scene).state_name(), "validated");
     let audit = scene.api.audit("family/edge").await;
     let validations: Vec<&str> = audit
         .iter()

@@ -140,10 +140,10 @@ impl GovernanceService for Api {
 fn freeze_view(stored: &store::Freeze) -> api::Freeze {
     let now = now_ms();
     let window = state::freezes::freeze(stored, now).window(now);
-    let (state, freeze_state) = match &window {
-        None => ("over", api::WindowState::Ended),
-        Some(window) if window.start > now => ("coming", api::WindowState::Scheduled),
-        Some(_) => ("holds", api::WindowState::Active),
+    let freeze_state = match &window {
+        None => api::WindowState::Ended,
+        Some(window) if window.start > now => api::WindowState::Scheduled,
+        Some(_) => api::WindowState::Active,
     };
     let window = window
         .filter(|_| stored.weekly.is_some())
@@ -165,7 +165,6 @@ fn freeze_view(stored: &store::Freeze) -> api::Freeze {
         window_until_ms: window.end,
         families: stored.families.clone(),
         created_by: stored.created_by.clone(),
-        state: state.to_owned(),
         freeze_state: freeze_state.into(),
     }
 }

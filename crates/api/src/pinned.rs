@@ -11,9 +11,9 @@ use crate::Api;
 
 impl Api {
     pub(super) fn pin_view(&self, stored: &store::Pin) -> api::Pin {
-        let (state, pin_state) = match stored.ended {
-            true => ("over", api::WindowState::Ended),
-            false => ("holds", api::WindowState::Active),
+        let pin_state = match stored.ended {
+            true => api::WindowState::Ended,
+            false => api::WindowState::Active,
         };
         let mut view = api::Pin {
             name: stored.name.clone(),
@@ -25,7 +25,6 @@ impl Api {
             owner: stored.owner.clone(),
             until_ms: stored.until_ms,
             created_by: stored.created_by.clone(),
-            state: state.to_owned(),
             pin_state: pin_state.into(),
             ..api::Pin::default()
         };

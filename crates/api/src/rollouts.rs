@@ -33,7 +33,6 @@ use tonic::{Request, Response, Status};
 use waves::{counts_view, role_view};
 
 use crate::cursor::Cursor;
-use crate::families::on_stop_name;
 use crate::operations::status;
 use crate::watch::Watch;
 use crate::{Api, heavy, teams};
@@ -126,14 +125,9 @@ impl Api {
             from: stored.from,
             to: stored.to,
             plan: plan.unwrap_or_default(),
-            state: domain.state.name().to_owned(),
             cause: stored.cause.clone(),
             causes: stored.reasons(),
             actor: stored.actor.clone(),
-            waiting: waiting_reasons
-                .iter()
-                .map(|why| why.message.clone())
-                .collect(),
             waiting_reasons,
             rollout_state: typed::rollout_state(domain.state).into(),
             stop_action: typed::on_stop(domain.plan.on_stop).into(),
@@ -141,7 +135,6 @@ impl Api {
             started_ms: stored.started_ms,
             ended_ms: stored.ended_ms,
             rolling_back: going_back.map(back_text).unwrap_or_default(),
-            on_stop: on_stop_name(domain.plan.on_stop).to_owned(),
             window: figures.window.clone().map(window::view),
             back: stored.back,
             absent: stored.absent,

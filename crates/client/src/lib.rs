@@ -2,10 +2,8 @@
 //!
 //! `operator` calls the API, `render` turns responses into text, and `output` prints it.
 //!
-//! `compat` reads the API's enums, and falls back to the deprecated strings for an early 0.1.0 server. Data goes to
-//! stdout, messages go to stderr, and text from agents is sanitised before it reaches a terminal.
+//! Data goes to stdout, messages go to stderr, and text from agents is sanitised before it reaches a terminal.
 
-mod compat;
 pub mod connection;
 mod contexts;
 pub mod exit;

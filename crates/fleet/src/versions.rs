@@ -155,18 +155,6 @@ impl Spread {
     }
 }
 
-impl fmt::Display for Spread {
-    /// `12 × 0.151.0, 9 × 0.150.1, 1 unknown`, newest first.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let known = self.versions.iter().rev();
-        let mut parts: Vec<String> = known.map(|(v, agents)| format!("{agents} × {v}")).collect();
-        if self.unknown > 0 {
-            parts.push(format!("{} unknown", self.unknown));
-        }
-        f.write_str(&parts.join(", "))
-    }
-}
-
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -214,11 +202,8 @@ mod tests {
     }
 
     #[test]
-    fn the_spread_counts_every_agent_newest_first() {
-        assert_eq!(
-            fleet().to_string(),
-            "1 × 0.152.0-rc1, 2 × 0.151.0, 1 × 0.150.1, 1 × 0.150.0, 1 × 0.148.0, 1 unknown"
-        );
+    fn the_spread_counts_every_agent() {
+        assert_eq!(fleet().versions()[&version("0.151.0")], 2);
         assert_eq!(fleet().newest(), Some(&version("0.151.0")));
         assert_eq!((fleet().versions().len(), fleet().unknown()), (5, 1));
     }

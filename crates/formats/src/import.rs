@@ -101,7 +101,11 @@ pub fn imported(
         .delivery
         .as_ref()
         .is_some_and(|delivery| delivery.state == "applied");
-    let runs_it = applied && detail.drift.iter().all(is_version_drift);
+    let runs_it = applied
+        && detail
+            .drift
+            .iter()
+            .all(|it| it.drift_kind() == api::DriftKind::Version);
     let delivered = merged(&detail.delivered)
         .filter(|_| runs_it)
         .unwrap_or_default();
@@ -202,14 +206,6 @@ fn without_overlays(config: &Value, detail: &api::AgentDetail) -> Value {
     let added = otelconfig::merge::merge(&bodies.collect());
     let added = otelconfig::overlay::defined(&added.unwrap_or_default());
     otelconfig::overlay::without(config, &(&added | &masks::generated(config)))
-}
-
-fn is_version_drift(drift: &api::Drift) -> bool {
-    match drift.drift_kind() {
-        // The first release has no enum fields.
-        api::DriftKind::Unspecified => drift.kind == "version",
-        kind => kind == api::DriftKind::Version,
-    }
 }
 
 /// Keeps the reported config files that the collector actually runs. See [`otelconfig::merge::in_effect`].

@@ -26,17 +26,14 @@ pub use sources::{unreadable_sources, unreadable_sources_in};
 /// Distinct findings for the rows of one role. A mistake in a column can have another message in every row.
 const ROW_FINDINGS_MAX: usize = 50;
 
-const ERROR: &str = "error";
-const WARNING: &str = "warning";
-
 /// An error, of a role or of the whole family.
 pub fn error(kind: FindingKind, role: &str, message: String) -> Finding {
-    finding(kind, role, ERROR, message)
+    finding(kind, role, api::Severity::Error, message)
 }
 
 /// Something that is worth a look.
 pub fn warning(kind: FindingKind, role: &str, message: String) -> Finding {
-    finding(kind, role, WARNING, message)
+    finding(kind, role, api::Severity::Warning, message)
 }
 
 /// A warning that holds for every such change, so its author has nothing to fix.
@@ -47,15 +44,10 @@ pub fn note(kind: FindingKind, message: String) -> Finding {
     }
 }
 
-/// `severity` is the released text, which revisions also store.
-pub fn finding(kind: FindingKind, role: &str, severity: &str, message: String) -> Finding {
+pub fn finding(kind: FindingKind, role: &str, level: api::Severity, message: String) -> Finding {
     Finding {
         kind: kind.into(),
-        severity: severity.to_owned(),
-        level: match severity {
-            ERROR => api::Severity::Error.into(),
-            _ => api::Severity::Warning.into(),
-        },
+        level: level.into(),
         message,
         role: role.to_owned(),
         ..Finding::default()
@@ -71,7 +63,7 @@ fn of_field(path: &str, message: String) -> Finding {
 
 /// Does it stand in the way of the revision?
 pub fn is_error(finding: &Finding) -> bool {
-    finding.severity == ERROR
+    finding.level() == api::Severity::Error
 }
 
 /// Checks the settings, the configs, and the rules that apply to every role.

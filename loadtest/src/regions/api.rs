@@ -130,7 +130,7 @@ impl Api {
                 is_on_course,
                 "the rollout of {} is {}: {}",
                 rollout.family,
-                rollout.state,
+                proto::enums::words(rollout.rollout_state()),
                 rollout.cause
             );
         }

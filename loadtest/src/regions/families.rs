@@ -71,7 +71,8 @@ impl Families {
             let applied = families.fleets[0].stats().statuses_applied;
             progress.note(format!(
                 "{applied} configs applied, {} is {}",
-                rollout.family, rollout.state
+                rollout.family,
+                proto::enums::words(rollout.rollout_state())
             ));
             sleep(POLL).await;
         }

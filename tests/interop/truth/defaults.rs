@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use system_tests::network::in_own_network;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use self::company::{Company, FAMILY, STOCK, Setup};
@@ -73,8 +74,8 @@ fn stops_at_the_canary(edit: impl FnOnce(&mut Company)) {
     let end = company.roll_out();
 
     assert_eq!(
-        (end.output.code, &end.rollout["state"]),
-        (7, &"rolled back".into()),
+        (end.output.code, &*end.rollout.state_name()),
+        (7, "rolled back"),
         "{end:#?}"
     );
     let restarted = before
@@ -169,8 +170,8 @@ fn a_gate_that_hears_from_no_agent_asks() {
 
     let end = company.roll_out();
     assert_eq!(
-        (end.output.code, &end.rollout["state"]),
-        (7, &"paused".into()),
+        (end.output.code, &*end.rollout.state_name()),
+        (7, "paused"),
         "{end:#?}"
     );
     assert!(
@@ -229,7 +230,7 @@ fn outage_on_a_small_volume() {
     drop(flood);
 
     let masking = company.mask("urgent");
-    assert_eq!(masking.rollout["state"], "completed", "{masking:#?}");
+    assert_eq!(masking.rollout.state_name(), "completed", "{masking:#?}");
     let space = rustix::fs::statvfs(&volume).unwrap();
     let free = space.f_bavail * space.f_frsize;
     println!("| {free} of {VOLUME_BYTES} bytes are free");
@@ -267,8 +268,8 @@ fn a_canary_that_a_default_crashes_returns_to_exactly_what_it_ran() {
     let end = company.roll_out();
 
     assert_eq!(
-        (end.output.code, &end.rollout["state"]),
-        (7, &"rolled back".into()),
+        (end.output.code, &*end.rollout.state_name()),
+        (7, "rolled back"),
         "{end:#?}"
     );
     assert_eq!(delivered(&company), before);

@@ -15,6 +15,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use super::backend::Fault;
@@ -120,7 +121,7 @@ impl Run {
         eventually_blocking(2 * ARRIVAL, "the overlay's rollout", || {
             sleep(Duration::from_millis(400));
             let rollout = operator::rollout(site, &id);
-            holds(rollout["state"] == "completed", rollout)
+            holds(rollout.state_name() == "completed", rollout)
         });
         started
     }

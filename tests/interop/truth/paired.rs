@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use system_tests::cli::Cli;
 use system_tests::cluster::Cluster;
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use tokio::runtime::Runtime;
 
 use self::schedule::{Load, Queue, Schedule};
@@ -173,7 +174,7 @@ impl Pair {
         for id in &ids {
             self.send_until("the rollout's end", |pair| {
                 let rollout = pair.cli.json(&["rollout", "get", id]);
-                rollout["state"] == "completed" || rollout["state"] == "rolled back"
+                rollout.state_name() == "completed" || rollout.state_name() == "rolled back"
             });
             println!("{}", self.cli.ok(&["rollout", "get", id]));
         }

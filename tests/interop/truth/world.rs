@@ -5,6 +5,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use system_tests::server::free_address;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 use tokio::runtime::{Builder, Runtime};
 
@@ -189,7 +190,7 @@ impl World {
         let rollout = operator::rollout(&self.site, &id);
         change.said.note_progress(&rollout);
         self.log(&self.site.cli.ok(&["rollout", "get", &id]));
-        if rollout["state"] == "completed" {
+        if rollout.state_name() == "completed" {
             change.said.certificate = Some(operator::certificate(&self.site, &id));
         }
         self.changes.push(change);
@@ -250,7 +251,7 @@ impl World {
             change.said.note_progress(&rollout);
             change.said.losing_data |= operator::lists_losing_data(&self.site);
             assert!(elapsed < CHANGE, "the rollout did not end: {rollout:#}");
-            match rollout["state"].as_str().unwrap() {
+            match rollout.state_name().as_str() {
                 "completed" | "rolled back" => break,
                 "halted" | "paused" => operator::roll_back(&self.site, id),
                 "running" if restarted && action == Action::RollOutAndUndo => {

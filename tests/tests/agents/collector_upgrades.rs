@@ -8,6 +8,7 @@ use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::scene::Scene;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 const HOST: &str = "packages.example";
@@ -79,11 +80,11 @@ async fn a_failover_during_the_install_offers_no_package_twice_and_none_without_
     assert_eq!(offered, Vec::from_iter(WITHOUT..WITHOUT + WITH));
     crowd.assert_offered_once_to_everybody(&offers[0].hash);
     reaches("upgraded agents", WITH, |it| {
-        it.version == "0.170.0" && it.state == "converged" && it.conditions.is_empty()
+        it.version == "0.170.0" && it.state_name() == "converged" && it.conditions.is_empty()
     })
     .await;
     reaches("the others to be named", WITHOUT, |it| {
-        it.state == "drifted"
+        it.state_name() == "drifted"
     })
     .await;
     let certificate = crowd.cli.ok(&["rollout", "certificate", &id]);
@@ -146,7 +147,7 @@ async fn an_agent_that_fails_the_stable_package_still_gets_every_config() {
     );
     eventually(SOON, "the config without the package", async || {
         let agents = scene.api.list("").await;
-        let drifted = agents.iter().filter(|it| it.state == "drifted");
+        let drifted = agents.iter().filter(|it| it.state_name() == "drifted");
         let is_named = drifted
             .flat_map(|it| &it.conditions)
             .any(|it| it.starts_with("not upgraded"));

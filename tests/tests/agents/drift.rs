@@ -8,6 +8,7 @@ use serde_json::json;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::{Http, Script, config_status, effective, offer};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// A server with the family "edge" for agents of the role "raw", stable at revision 1.
@@ -60,7 +61,8 @@ fn kinds(server: &Server, name: &str) -> Vec<String> {
     let drift = detail["drift"].as_array().unwrap();
     drift
         .iter()
-        .map(|d| d["kind"].as_str().unwrap().to_owned())
+        .map(|d| d["drift_kind"].as_str().unwrap())
+        .map(|kind| kind.trim_start_matches("DRIFT_KIND_").to_lowercase())
         .collect()
 }
 
@@ -68,7 +70,7 @@ fn kinds(server: &Server, name: &str) -> Vec<String> {
 async fn completed(server: &Server) {
     eventually(SOON, "the rollout to complete", async || {
         let rollout = server.cli().json(&["rollout", "get", "edge"]);
-        holds(rollout["state"] == "completed", rollout["state"].clone())
+        holds(rollout.state_name() == "completed", rollout.state_name())
     })
     .await;
 }
@@ -112,7 +114,7 @@ async fn content_drift_is_told_by_key_with_its_origin_and_never_healed_in_secret
         "{preview:#}"
     );
     assert!(
-        group["diff"].as_str().unwrap().contains("0.0.0.0:4318"),
+        group["changes"].to_string().contains("0.0.0.0:4318"),
         "{preview:#}"
     );
     // Another revision says so, too.
@@ -249,7 +251,9 @@ async fn versions_outside_of_the_policy_are_named_in_family_preview_and_agent() 
         findings.contains("0.140.0 is below the family's range"),
         "{findings}"
     );
-    assert_eq!(preview["versions"], "1 × 0.163.0, 1 × 0.140.0, 1 unknown");
+    let versions =
+        ["0.163.0", "0.140.0", ""].map(|it| serde_json::json!({"version": it, "agents": 1}));
+    assert_eq!(preview["version_counts"].as_array().unwrap(), &versions);
     server
         .cli()
         .ok(&["rollout", "start", "edge", "--plan", "swift", "--yes"]);
@@ -265,8 +269,10 @@ async fn versions_outside_of_the_policy_are_named_in_family_preview_and_agent() 
     assert_eq!(kinds(&server, "new"), Vec::<String>::new());
     let family = server.cli().json(&["families", "get", "edge"]);
     assert_eq!(family["family"]["outside_versions"], 2, "{family:#}");
-    let versions = family["family"]["versions"].as_str().unwrap();
-    assert_eq!(versions, "1 × 0.163.0, 1 × 0.140.0, 1 unknown");
+    assert_eq!(
+        family["family"]["version_counts"],
+        preview["version_counts"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -281,7 +287,7 @@ async fn what_ran_where_at_a_moment_is_told_from_recorded_transitions_with_its_p
     takes(&mut http, &mut agent, None).await.unwrap();
     eventually(SOON, "the rollout to end", async || {
         let rollout = server.cli().json(&["rollout", "get", "edge"]);
-        holds(rollout["state"] == "completed", &rollout["state"])
+        holds(rollout.state_name() == "completed", &rollout.state_name())
     })
     .await;
     tokio::time::sleep(Duration::from_millis(1_100)).await;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::scene::{PATIENCE, Scene};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// "base" for everybody, and "special" above it for those with the label.
@@ -95,7 +96,7 @@ async fn who_waits_to_be_taken_over_is_served_by_the_rollout_of_the_family_that_
     let base = scene.api.start("base", "quick").await.unwrap().id;
     scene
         .until(&base, "the freeze to hold it", |rollout| {
-            rollout.state == "running" && !rollout.waiting.is_empty()
+            rollout.state_name() == "running" && !rollout.waiting_reasons.is_empty()
         })
         .await;
     // Only break-glass takes agents from a frozen family.
@@ -214,7 +215,7 @@ async fn who_slept_through_a_takeover_goes_over_when_it_is_back() {
     assert!(named.contains(&uid), "{named}");
     eventually(PATIENCE, "the sleeper to wake and go over", async || {
         let agent = scene.api.agent(&uid).await.agent.unwrap();
-        let is_over = agent.family == "special" && agent.state == "converged";
+        let is_over = agent.family == "special" && agent.state_name() == "converged";
         holds(is_over, agent)
     })
     .await;
@@ -254,7 +255,10 @@ async fn who_joined_late_goes_to_the_role_that_the_revision_has_split_off() {
     let in_role = async |role: &str| {
         eventually(PATIENCE, "the late one to have its role", async || {
             let agent = scene.api.agent(late).await.agent.unwrap();
-            holds(agent.role == role && agent.state == "converged", agent)
+            holds(
+                agent.role == role && agent.state_name() == "converged",
+                agent,
+            )
         })
         .await;
     };
@@ -286,7 +290,10 @@ async fn who_joins_while_a_rollout_takes_agents_over_follows_when_that_is_comple
     let is_of = async |family: &str| {
         eventually(PATIENCE, "the newcomer to have a family", async || {
             let agent = scene.api.agent(newcomer).await.agent.unwrap();
-            holds(agent.family == family && agent.state == "converged", agent)
+            holds(
+                agent.family == family && agent.state_name() == "converged",
+                agent,
+            )
         })
         .await;
     };
@@ -326,7 +333,7 @@ async fn a_person_keeps_an_agent_from_a_wave_that_has_not_begun_and_may_take_tha
     let id = scene.api.rollout("special").await.id;
     scene
         .until(&id, "the freeze to hold it", |rollout| {
-            rollout.state == "running" && !rollout.waiting.is_empty()
+            rollout.state_name() == "running" && !rollout.waiting_reasons.is_empty()
         })
         .await;
 
@@ -559,14 +566,14 @@ async fn only_the_order_to_stop_sends_an_empty_config_and_it_can_be_taken_back()
         "it floods the backend",
     ]);
     eventually(SOON, "the agent to be stopped", async || {
-        let state = scene.api.agent(&uid).await.agent.unwrap().state;
+        let state = scene.api.agent(&uid).await.agent.unwrap().state_name();
         holds(state == "stopped", state)
     })
     .await;
     let before = scene.offered(&hash).len();
     scene.cli.ok(&["agents", "start", &uid]);
     eventually(SOON, "the agent to be started", async || {
-        let state = scene.api.agent(&uid).await.agent.unwrap().state;
+        let state = scene.api.agent(&uid).await.agent.unwrap().state_name();
         holds(state == "converged", state)
     })
     .await;

@@ -62,7 +62,7 @@ async fn a_rollout_can_be_previewed_followed_and_answered_without_reading_prose(
         column(&ended["roles"][0]["waves"], "waveState"),
         ["WAVE_STATE_PASSED"; 2]
     );
-    assert_eq!(ended["state"], "completed");
+    assert_eq!(ended["rolloutState"], "ROLLOUT_STATE_COMPLETED");
     let owned =
         |family| client.ok("AgentService/ListAgents", &json!({"family": family}))["total"].take();
     assert_eq!((owned("edge"), owned("other")), (json!("4"), json!("0")));

@@ -17,6 +17,7 @@ use system_tests::cli::Cli;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::{Http, Script, config_status, offer};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// Runs a command whose arguments contain no spaces.
@@ -116,7 +117,7 @@ impl Host {
 
 /// Has the hosts check in until the family's rollout is complete.
 async fn complete(cli: &Cli, family: &str, hosts: &mut [Host]) {
-    rollout_until(cli, family, hosts, |it| it["state"] == "completed").await;
+    rollout_until(cli, family, hosts, |it| it.state_name() == "completed").await;
 }
 
 /// Has the hosts check in until the family's rollout is as wanted, and returns it.

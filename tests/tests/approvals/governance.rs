@@ -9,6 +9,7 @@ use system_tests::api::{cause, waiting};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw;
 use system_tests::scene::{PATIENCE, Scene, plans};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// The family "edge" for the agents, with more keys in its spec.
@@ -125,7 +126,7 @@ async fn a_rollout_waits_for_the_approval_of_somebody_else_than_the_author() {
     bob.ok(&["approve", "edge", "--plan", "canary"]);
     scene.several_polls().await;
     assert_eq!(
-        scene.api.rollout(&id).await.state,
+        scene.api.rollout(&id).await.state_name(),
         "awaiting approval",
         "of another plan"
     );
@@ -135,7 +136,10 @@ async fn a_rollout_waits_for_the_approval_of_somebody_else_than_the_author() {
     assert!(no.stderr.contains(&told), "{no:?}");
     assert!(no.stderr.contains("nothing was changed"), "{no:?}");
     scene.several_polls().await;
-    assert_eq!(scene.api.rollout(&id).await.state, "awaiting approval");
+    assert_eq!(
+        scene.api.rollout(&id).await.state_name(),
+        "awaiting approval"
+    );
     let yes = bob.run_on_terminal(&["approve", "edge", "--reason", "looked at the diff"], "y");
     assert_eq!(yes.code, 0, "{yes:?}");
     scene.state(&id, "completed").await;
@@ -168,7 +172,10 @@ async fn who_resumes_a_rollout_that_waits_for_approvals_does_not_begin_it() {
     scene.state(&id, "awaiting approval").await;
     scene.cli.ok(&["rollout", "resume", &id]);
     scene.nobody_is_offered_anything().await;
-    assert_eq!(scene.api.rollout(&id).await.state, "awaiting approval");
+    assert_eq!(
+        scene.api.rollout(&id).await.state_name(),
+        "awaiting approval"
+    );
     let bob = scene.cli.as_user("bob");
     bob.ok(&["approve", "edge", "--plan", "quick"]);
     let done = scene.state(&id, "completed").await;
@@ -334,7 +341,7 @@ async fn after_a_rollback_agents_are_stopped_started_and_pinned_as_before() {
                 PATIENCE,
                 &format!("agent {agent} to be {wanted}"),
                 async || {
-                    let state = scene.api.agent(&uid).await.agent.unwrap().state;
+                    let state = scene.api.agent(&uid).await.agent.unwrap().state_name();
                     holds(state == wanted, state)
                 },
             )
@@ -403,14 +410,14 @@ async fn what_is_to_be_replaced_goes_on_until_the_newer_one_has_its_approvals() 
     scene.state(&new, "awaiting approval").await;
     // A family's name means what reaches its agents.
     assert_eq!(scene.api.rollout("edge").await.id, old);
-    assert_eq!(scene.api.rollout(&old).await.state, "running");
+    assert_eq!(scene.api.rollout(&old).await.state_name(), "running");
     scene
         .cli
         .as_user("bob")
         .ok(&["approve", "edge", "--plan", "quick"]);
     scene.state(&new, "completed").await;
     let replaced = scene.api.rollout(&old).await;
-    assert_eq!(replaced.state, "superseded");
+    assert_eq!(replaced.state_name(), "superseded");
     assert_eq!(replaced.total.unwrap().members, 6, "its figures stay");
     assert_eq!(scene.offered(&third).len(), 6);
 
@@ -451,8 +458,8 @@ async fn an_approval_that_comes_while_members_are_in_flight_starts_what_it_was_g
         .ok(&["approve", "edge", "--plan", "quick"]);
     scene
         .until(&new, "the rollout to begin", |rollout| {
-            assert_ne!(rollout.state, "aborted", "{}", rollout.cause);
-            rollout.state == "running"
+            assert_ne!(rollout.state_name(), "aborted", "{}", rollout.cause);
+            rollout.state_name() == "running"
         })
         .await;
 }
@@ -508,11 +515,11 @@ async fn no_wave_starts_in_a_freeze_and_a_rollback_does() {
     scene.store("three").await;
     let needs = scene.cli.json(&["preview", "edge", "--plan", "quick"]);
     assert!(
-        needs["needs"]
+        needs["requirements"]
             .to_string()
             .contains("Blocked by freeze `sale` (black friday)"),
         "{}",
-        needs["needs"]
+        needs["requirements"]
     );
     let id = scene.start("quick").await;
     let frozen = scene
@@ -521,7 +528,7 @@ async fn no_wave_starts_in_a_freeze_and_a_rollback_does() {
             freeze.is_some_and(|it| it.name == "sale" && it.detail.starts_with("black friday"))
         })
         .await;
-    assert_eq!(frozen.state, "running");
+    assert_eq!(frozen.state_name(), "running");
     scene.nobody_is_offered_anything().await;
     scene.cli.ok(&["freeze", "end", "sale"]);
     scene.state(&id, "completed").await;
@@ -619,7 +626,7 @@ async fn a_pinned_agent_stays_where_it_is_is_named_and_follows_when_the_pin_ends
     assert_eq!((total.converged, total.pinned), (5, 1));
     assert!(!scene.offered(&second).contains(&2));
     assert_eq!(
-        scene.api.agent(&pinned).await.agent.unwrap().state,
+        scene.api.agent(&pinned).await.agent.unwrap().state_name(),
         "pinned"
     );
     scene.cli.ok(&["pin", "remove", "legacy"]);
@@ -705,10 +712,10 @@ async fn a_newer_revision_replaces_an_open_rollout_only_when_that_is_said() {
         "--timeout",
         "60s",
     ]);
-    assert_eq!(scene.api.rollout(&old).await.state, "superseded");
+    assert_eq!(scene.api.rollout(&old).await.state_name(), "superseded");
     let new = scene.api.rollout("edge").await;
     assert_eq!(
-        (new.state.as_str(), new.supersedes.as_str()),
+        (new.state_name().as_str(), new.supersedes.as_str()),
         ("completed", old.as_str())
     );
     assert_eq!(scene.offered(&third).len(), 8);
@@ -730,7 +737,7 @@ async fn continuing_opens_the_waves_that_had_passed_with_the_same_agents() {
     let canary = scene.offered(&second)[0];
     scene
         .until(&old, "the first wave to pass", |rollout| {
-            rollout.roles[0].waves[0].state == "passed"
+            rollout.roles[0].waves[0].wave_state() == proto::api::WaveState::Passed
         })
         .await;
     let third = scene.store("three").await;
@@ -796,7 +803,7 @@ async fn one_command_goes_back_to_any_revision_that_was_active() {
         "60s",
     ]);
     let done = scene.api.rollout("edge").await;
-    assert!(done.back && done.state == "completed", "{done:?}");
+    assert!(done.back && done.state_name() == "completed", "{done:?}");
     assert_eq!(scene.offered(&first).len(), before + 6);
     let edge = scene.cli.json(&["families", "get", "edge"]);
     assert_eq!(edge["family"]["stable"], 1, "{edge}");
@@ -854,12 +861,12 @@ async fn a_deactivated_family_leaves_its_agents_what_they_run_until_a_rollout_br
     let gateway = scene.api.list("role = gateway").await.remove(0);
     for agent in scene.api.list("role = agent").await {
         if agent.uid == uid {
-            assert_eq!((&*agent.state, &*agent.family), ("unassigned", ""));
+            assert_eq!((&*agent.state_name(), &*agent.family), ("unassigned", ""));
             continue;
         }
         assert_eq!(
-            (&agent.state, &agent.conditions),
-            (&gateway.state, &gateway.conditions)
+            (&agent.state_name(), &agent.conditions),
+            (&gateway.state_name(), &gateway.conditions)
         );
         assert_eq!(agent.reported_hash, hex::encode(&one));
     }

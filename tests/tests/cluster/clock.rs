@@ -127,7 +127,7 @@ async fn a_clock_that_is_set_by_an_hour_under_the_leading_node_ends_no_offer_fre
         let rollout = crowd.api.try_rollout(&held).await;
         let rollout = rollout.map_err(|status| status.to_string())?;
         let waits = waiting(&rollout, ReasonKind::Freeze).is_some_and(|it| it.name == "sale");
-        holds(waits, &rollout.waiting)
+        holds(waits, &rollout.waiting_reasons)
     })
     .await;
     // ... offers that are open, ...

@@ -20,6 +20,7 @@ use system_tests::otlp::Receiver;
 use system_tests::process::{Signal, signal};
 use system_tests::raw::{FULL_STATE, Http, Script, Ws, effective, managed_without, offer};
 use system_tests::scene::{most_in_flight, plans};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 use tonic::Code;
 use tonic::transport::Endpoint;
@@ -429,7 +430,7 @@ async fn a_new_leader_calls_nobody_lost_while_the_one_before_it_could_still_answ
 async fn comes_to_be(api: &Api, agent: &str, link: &str) {
     eventually(PATIENCE, link, async || {
         let found = api.find(agent).await.map_err(|status| status.to_string())?;
-        let found = found.agent.unwrap().link;
+        let found = proto::enums::words(found.agent.unwrap().connection());
         holds(found == link, found)
     })
     .await;
@@ -503,7 +504,7 @@ async fn halt_returns_in_bounded_time_with_a_frozen_node_and_nobody_is_offered_i
     tokio::time::sleep(Duration::from_secs(3)).await; // and about this
     let after = scene.offers(&hash);
     assert_eq!(after, before);
-    assert_eq!(scene.api.rollout(&id).await.state, "halted");
+    assert_eq!(scene.api.rollout(&id).await.state_name(), "halted");
     let acts = Acts {
         timeout: Duration::from_secs(20), // as `NODE` has it
         halted: vec![halt],

@@ -19,6 +19,7 @@ use system_tests::history::{History, Op, Outcome, Seen};
 use system_tests::manifest::{config, family, role};
 use system_tests::network::in_own_network;
 use system_tests::process::{Signal, signal};
+use system_tests::states::StateName;
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
@@ -197,7 +198,7 @@ impl Client {
             return (Outcome::Unknown, Seen::default());
         };
         let reason = &cause(&seen).detail;
-        let value = format!("{}: {reason}", seen.state);
+        let value = format!("{}: {reason}", seen.state_name());
         (Outcome::Ok, Seen { version: 0, value })
     }
 }

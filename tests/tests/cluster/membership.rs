@@ -125,7 +125,7 @@ async fn five_founders_share_the_groups_and_what_has_a_quorum_goes_on_without_tw
         crowd.assert_offered_once_to_everybody(hash);
     }
     let mut agents = crowd.api.list("role = agent").await;
-    agents.retain(|agent| agent.link == "lost");
+    agents.retain(|agent| agent.connection() == proto::api::Connection::Lost);
     assert_eq!(agents, []);
     crowd.assert_audit_verifies();
     crowd.fleet.stop().await;

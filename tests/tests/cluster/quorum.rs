@@ -15,6 +15,7 @@ use system_tests::crowd::{LOST_AFTER, PATIENCE, deposed};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::network::in_own_network;
 use system_tests::raw::{Http, Script, offer};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually, holds};
 
 /// Longer than a lease with the life of its grants.
@@ -108,7 +109,10 @@ fn no_gate_passes_by_what_a_leader_knows_whose_voters_have_elected_another_one()
             let rollout = scene.api.try_rollout(&id).await;
             let rollout = rollout.map_err(|status| status.to_string())?;
             let waits = waiting(&rollout, ReasonKind::StatusUnavailable);
-            holds(waits.is_some(), (&rollout.state, &rollout.waiting))
+            holds(
+                waits.is_some(),
+                (&rollout.state_name(), &rollout.waiting_reasons),
+            )
         })
         .await;
         tokio::time::sleep(SOAK).await; // the claim is about this time
@@ -167,7 +171,7 @@ fn while_no_majority_is_left_no_order_is_taken_and_nobody_is_offered_anything() 
         scene
             .cli
             .ok(&["rollout", "halt", &id, "--reason", "test again"]);
-        assert_eq!(scene.api.rollout(&id).await.state, "halted");
+        assert_eq!(scene.api.rollout(&id).await.state_name(), "halted");
         assert_eq!(scene.fleet.record().repeated_offers(), []);
         scene.assert_nobody_was_lost().await;
         scene.assert_audit_verifies();
@@ -257,7 +261,7 @@ async fn a_halt_returns_in_time_and_holds(cut_off: CutOff) {
     scene.cli.ok(&["rollout", "halt", &id, "--reason", "test"]);
     // Leases and grants are over after 5.3 s.
     assert!(began.elapsed() < 2 * WHILE, "{:?}", began.elapsed());
-    assert_eq!(scene.api.rollout(&id).await.state, "halted");
+    assert_eq!(scene.api.rollout(&id).await.state_name(), "halted");
     let until = Instant::now() + WHILE;
     while Instant::now() < until {
         assert_eq!(quiet.ask().await, 0, "after the halt was acknowledged");

@@ -5,6 +5,7 @@ use system_tests::by_hand::{ByHand, arrange, node};
 use system_tests::crowd::{Crowd, PATIENCE};
 use system_tests::scene::most_in_flight;
 use system_tests::server::{binary, free_address};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 use tonic::Code;
 
@@ -45,7 +46,7 @@ async fn assert_leader_stores_nothing(crowd: &Crowd) {
 async fn until_state(crowd: &Crowd, id: &str, state: &str) {
     eventually(PATIENCE, state, async || {
         let rollout = crowd.api.rollout(id).await;
-        holds(rollout.state == state, rollout)
+        holds(rollout.state_name() == state, rollout)
     })
     .await;
 }

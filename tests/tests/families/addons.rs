@@ -86,7 +86,7 @@ async fn an_addon_comes_and_goes_without_restarting_other_agents() {
     assert_eq!(preview["changed"], 1, "{preview}");
     let groups = preview["groups"].as_array().unwrap();
     let changed = groups.iter().find(|it| it["unchanged"] == false).unwrap();
-    let diff = changed["diff"].as_str().unwrap();
+    let diff = changed["changes"].to_string();
     assert!(
         diff.contains("logs/db") && !diff.contains("logs/typo"),
         "{diff}"

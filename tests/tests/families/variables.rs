@@ -85,7 +85,7 @@ async fn a_changed_row_reaches_only_its_agents_and_a_rollback_restores_them() {
         (&group["agents"], &group["row_examples"]),
         (&json!(2), &json!(["a"]))
     );
-    let diff = group["diff"].as_str().unwrap();
+    let diff = group["changes"].to_string();
     assert!(
         diff.contains("a1.example.com") && diff.contains("a2.example.com"),
         "{diff}"
@@ -125,7 +125,7 @@ async fn a_changed_row_reaches_only_its_agents_and_a_rollback_restores_them() {
     };
     assert_eq!((&group["agents"], &group["rows"]), (&json!(3), &json!(2)));
     assert!(
-        group["diff"].as_str().unwrap().contains("${var:host}"),
+        group["changes"].to_string().contains("${var:host}"),
         "{group}"
     );
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::scene::Scene;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 fn edge(marker: &str) -> String {
@@ -184,7 +185,10 @@ async fn a_pruned_family_leaves_its_agents_what_they_run() {
     scene.nobody_is_offered_anything().await;
     eventually(SOON, "everybody to stay converged", async || {
         let agents = scene.api.list("").await;
-        let converged = agents.iter().filter(|a| a.state == "converged").count();
+        let converged = agents
+            .iter()
+            .filter(|a| a.state_name() == "converged")
+            .count();
         holds(converged == 2, converged)
     })
     .await;

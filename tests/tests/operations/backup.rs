@@ -17,6 +17,7 @@ use system_tests::network::in_own_network;
 use system_tests::raw::{Http, Script};
 use system_tests::scene::{Scene, plans};
 use system_tests::server::{Server, binary};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 fn text(path: &Path) -> &str {
@@ -125,7 +126,7 @@ async fn yesterdays_backup_is_restored_and_nobody_is_downgraded() {
     assert_eq!(scene.fleet.offers().len(), offers);
     let halted = scene.api.rollout(&open).await;
     assert_eq!(
-        (halted.state.as_str(), halted.cause.as_str()),
+        (halted.state_name().as_str(), halted.cause.as_str()),
         ("halted", "Restored from a backup")
     );
     assert_eq!(halted.total.unwrap().excluded, 8);
@@ -207,11 +208,12 @@ async fn what_had_not_begun_comes_back_halted_and_begins_when_a_person_resumes_i
     for id in [&edge, &other] {
         let halted = scene
             .until(id, "it to wait for a person", |rollout| {
-                waiting(rollout, ReasonKind::NotStarted).is_some() && rollout.waiting.len() == 1
+                waiting(rollout, ReasonKind::NotStarted).is_some()
+                    && rollout.waiting_reasons.len() == 1
             })
             .await;
         assert_eq!(
-            (halted.state.as_str(), halted.cause.as_str()),
+            (halted.state_name().as_str(), halted.cause.as_str()),
             ("halted", "Restored from a backup")
         );
     }
@@ -300,7 +302,11 @@ async fn a_backup_that_is_made_while_agents_are_changed_knows_everybody_it_has_s
         .map(|number| back_up(&scene.server, &format!("moving-{number}.bak")))
         .collect();
     let open = scene.api.rollout(&id).await;
-    assert_eq!(open.state, "running", "the backups were made meanwhile");
+    assert_eq!(
+        open.state_name(),
+        "running",
+        "the backups were made meanwhile"
+    );
     scene.state(&id, "completed").await;
     for backup in backups {
         scene.server.stop();
@@ -309,7 +315,7 @@ async fn a_backup_that_is_made_while_agents_are_changed_knows_everybody_it_has_s
         let restored = eventually(SOON, "the rollout to be halted", async || {
             let rollout = scene.api.try_rollout(&id).await;
             let rollout = rollout.map_err(|status| status.to_string())?;
-            holds(rollout.state == "halted", &rollout.state).map(|()| rollout)
+            holds(rollout.state_name() == "halted", &rollout.state_name()).map(|()| rollout)
         })
         .await;
         assert_eq!(restored.cause, "Restored from a backup");

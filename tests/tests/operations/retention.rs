@@ -8,6 +8,7 @@ use system_tests::crowd::PATIENCE;
 use system_tests::raw::{Http, Script, effective};
 use system_tests::scene::Scene;
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// Waits until the audit log holds only the records of prunes.
@@ -101,7 +102,7 @@ async fn an_old_rollout_is_removed_and_its_certificate_and_revision_remain() {
 
     scene.server.kill_and_restart();
     scene.nobody_is_offered_anything().await;
-    assert_eq!(scene.api.rollout(&current).await.state, "completed");
+    assert_eq!(scene.api.rollout(&current).await.state_name(), "completed");
     let certificate = scene.cli.json(&["rollout", "certificate", &old]);
     assert_eq!(certificate["agents"].as_array().unwrap().len(), 2);
     let back = ["rollout", "back", "edge", "1", "--plan", "quick", "--yes"];

@@ -14,6 +14,7 @@ use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::plan;
 use system_tests::metrics::Exposed;
 use system_tests::server::{Server, binary};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually, holds};
 
 /// The older program.
@@ -176,7 +177,7 @@ async fn the_data_of_an_older_server_are_opened_and_everything_goes_on() {
     server.again_as(&binary());
     crowd.completes(&open).await;
     let before = crowd.api.rollout(&id).await;
-    assert_eq!(before.state, "completed");
+    assert_eq!(before.state_name(), "completed");
     let three = crowd.store(&file, "three").await;
     let id = crowd.api.start("edge", "quick").await.unwrap().id;
     crowd.completes(&id).await;

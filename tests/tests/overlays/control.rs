@@ -3,6 +3,7 @@
 use muster_loadtest::Script;
 use proto::api::FamilyStatus::{Busy, Done, Skipped};
 use system_tests::scene::BROKEN;
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -93,7 +94,7 @@ async fn a_failed_gate_halts_every_family_and_a_rollback_returns_them_all() {
     for family in &halted.overlay.as_ref().unwrap().families {
         let child = scene.api.rollout(&family.rollout).await;
         assert!(
-            ["completed", "halted"].contains(&&*child.state),
+            ["completed", "halted"].contains(&&*child.state_name()),
             "{child:?}"
         );
     }

@@ -181,9 +181,9 @@ async fn a_counter_turns_on_telemetry_and_is_hidden_from_policies_and_searches()
     let id = start(&scene, SENSITIVE, "--plan observing");
     // The default interval is a minute, and the certificate waits for the first counts.
     let waits = |it: &Rollout| {
-        it.waiting
+        it.waiting_reasons
             .iter()
-            .any(|it| it.contains("Waiting for metrics from 4 agents"))
+            .any(|it| it.message.contains("Waiting for metrics from 4 agents"))
     };
     scene.until(&id, "the wait for counts", waits).await;
     assert_eq!(running(&scene, "MUSTER_METRICS_ENDPOINT"), ["api", "web"]);

@@ -2,6 +2,7 @@
 
 use muster_loadtest::{Fleet, FleetConfig};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -40,7 +41,7 @@ async fn a_team_can_halt_an_overlay_but_not_undo_or_write_one() {
     admin.apply(&server.write("all.yaml", &manifests.join("---\n")));
     team.ok(&words("rollout start own --plan fast --yes --wait"));
     admin.ok(&words("rollout start overlay/mask --plan held --yes"));
-    let state = |name: &str| admin.json(&["rollout", "get", name])["state"].clone();
+    let state = |name: &str| admin.json(&["rollout", "get", name]).state_name();
     eventually(SOON, "the overlay to reach the team's family", async || {
         holds(state("own") == "running", state("own"))
     })

@@ -14,6 +14,7 @@ use system_tests::cli::{Cli, Output};
 use system_tests::crowd::PATIENCE;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::server::{binary, free_address};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually, eventually_blocking, holds};
 
 /// The tests lose the second, so that partitions remain on both sides of it.
@@ -148,8 +149,8 @@ impl Regions {
                     .await
                     .map_err(|status| status.to_string())?;
                 holds(
-                    rollout.state == state,
-                    (rollout.state, rollout.cause, rollout.waiting),
+                    rollout.state_name() == state,
+                    (rollout.state_name(), rollout.cause, rollout.waiting_reasons),
                 )
             },
         )

@@ -5,13 +5,13 @@ use std::time::Duration;
 use muster_loadtest::Fleet;
 use muster_loadtest::script::Script;
 use prost::Message;
-use proto::api::Rollout;
 use system_tests::api::Api;
 use system_tests::crowd::{LOST_AFTER, PATIENCE};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::network::in_own_network;
 use system_tests::raw::{self, Http};
 use system_tests::regions::{NAMES, PARTITIONS, Regions};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually, holds};
 
 const EU: usize = 0;
@@ -117,7 +117,7 @@ async fn outages(nodes_each: u8, outage: Duration) {
         [US, AP].map(|region| offered(&fleets[region], &second)),
         [0, 0]
     );
-    assert_eq!(api.rollout(&id).await.state, "running");
+    assert_eq!(api.rollout(&id).await.state_name(), "running");
     regions.heal(AP);
     eventually(2 * PATIENCE, "the rollout to complete", async || {
         is_completed(&api, &id).await
@@ -190,14 +190,10 @@ fn offered(fleet: &Fleet, hash: &[u8]) -> usize {
 
 async fn is_completed(api: &Api, id: &str) -> Result<(), String> {
     let rollout = api.try_rollout(id).await;
-    let Rollout {
-        state,
-        cause,
-        waiting,
-        ..
-    } = rollout.map_err(|status| status.to_string())?;
-    assert_ne!(state, "halted", "{cause}");
-    holds(state == "completed", (state, waiting))
+    let rollout = rollout.map_err(|status| status.to_string())?;
+    let state = rollout.state_name();
+    assert_ne!(state, "halted", "{}", rollout.cause);
+    holds(state == "completed", (state, rollout.waiting_reasons))
 }
 
 async fn assert_stored_in_their_regions(api: &Api, fleets: &[Fleet]) {

@@ -79,7 +79,10 @@ async fn agents_that_are_silent_take_no_room_from_those_that_are_there() {
     }
     eventually(SOON, "the sleepers to be lost", async || {
         let lost = scene.api.list("").await;
-        let lost = lost.iter().filter(|agent| agent.link == "lost").count();
+        let lost = lost
+            .iter()
+            .filter(|agent| agent.connection() == proto::api::Connection::Lost)
+            .count();
         holds(lost == 2, lost)
     })
     .await;

@@ -13,6 +13,7 @@ use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw;
 use system_tests::scene::{BROKEN, PATIENCE, Scene, assert_adds_up, rejects};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// Leaves the records of earlier pods on the fleet's hosts. With `silent`, every other one is still to be lost.
@@ -80,7 +81,7 @@ fn open_waves(rollout: &Rollout) -> usize {
     rollout.roles[0]
         .waves
         .iter()
-        .filter(|wave| wave.state != "waiting")
+        .filter(|wave| wave.wave_state() != proto::api::WaveState::Waiting)
         .count()
 }
 
@@ -264,7 +265,7 @@ async fn successors_inherit_pins_and_labels_before_their_first_offer() {
             holds(
                 labelled
                     .iter()
-                    .any(|a| a.uid == successor.uid().to_string() && a.state == "pinned"),
+                    .any(|a| a.uid == successor.uid().to_string() && a.state_name() == "pinned"),
                 labelled,
             )
         })
@@ -284,7 +285,7 @@ async fn a_successor_inherits_the_label_that_selects_it_and_its_predecessor_is_n
     applies(&replace(&scene, 1).await, &hash).await;
     let old = scene.api.agent(&old).await.agent.unwrap();
     assert_eq!(
-        (old.state.as_str(), old.error.as_str()),
+        (old.state_name().as_str(), old.error.as_str()),
         ("not reached", "")
     );
 }
@@ -335,7 +336,10 @@ async fn a_successor_is_not_offered_what_its_predecessor_refused() {
     .await;
     scene.several_polls().await;
     assert_eq!(successor.offers().len(), 0);
-    assert_eq!(scene.api.agent(&uid).await.agent.unwrap().state, "refused");
+    assert_eq!(
+        scene.api.agent(&uid).await.agent.unwrap().state_name(),
+        "refused"
+    );
     scene.cli.ok(&["agents", "retry", &uid, "--yes"]);
     applies(&successor, &hash).await;
 }
@@ -384,7 +388,7 @@ async fn follow(scene: &Scene, id: &str, hash: &[u8], within: Duration) -> (Roll
         assert_adds_up(&rollout);
         let wave = open_waves(&rollout).saturating_sub(1);
         most[wave] = most[wave].max(live);
-        if !["planned", "running", "rolling back"].contains(&rollout.state.as_str()) {
+        if !["planned", "running", "rolling back"].contains(&rollout.state_name().as_str()) {
             return (rollout, most);
         }
         assert!(began.elapsed() < within, "{rollout:#?}");
@@ -417,7 +421,10 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
     let one = scene.store("one").await;
     let first = scene.start("holding").await;
     assert_eq!(
-        follow(&scene, &first, &one, interval * 60).await.0.state,
+        follow(&scene, &first, &one, interval * 60)
+            .await
+            .0
+            .state_name(),
         "completed"
     );
     earlier_pods(&scene, DEPARTED, true).await;
@@ -450,7 +457,7 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
         );
         println!(
             "config {marker}: {} after {:.0?}: {}",
-            rollout.state,
+            rollout.state_name(),
             began.elapsed(),
             rollout.cause
         );
@@ -464,7 +471,7 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
         let shares = [1, share(1), share(10), share(50)];
         println!("  most live agents on it, by open wave: {most:?}; shares: {shares:?}");
         assert_eq!(
-            (rollout.state.as_str(), open_waves(&rollout)),
+            (rollout.state_name().as_str(), open_waves(&rollout)),
             (state, waves)
         );
         assert!(rollout.absent >= DEPARTED as u64);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use system_tests::manifest::{Role, config, role};
 use system_tests::scene::{Scene, assert_adds_up};
+use system_tests::states::StateName;
 use system_tests::wait::SOON;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -56,7 +57,10 @@ async fn a_change_goes_from_file_to_fleet_and_is_written_down() {
     let rollout = scene.api.rollout("edge").await;
     assert_adds_up(&rollout);
     assert_eq!(
-        (rollout.state.as_str(), rollout.total.unwrap().converged),
+        (
+            rollout.state_name().as_str(),
+            rollout.total.unwrap().converged
+        ),
         ("completed", 12)
     );
     let waves: Vec<u64> = rollout.roles[0]

@@ -1,10 +1,12 @@
 //! Gates that ask Prometheus, a webhook or an operator, and a rollout's compliance window.
 
+use proto::api::{CheckKind, Outcome};
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use system_tests::manifest::plan;
 use system_tests::scene::Scene;
+use system_tests::states::StateName;
 
 /// Answers of a Prometheus and of a webhook, which tests change.
 #[derive(Clone)]
@@ -94,7 +96,12 @@ async fn a_webhook_answers_only_where_its_host_is_allowed() {
     closed
         .until(&id, "the gate to say why", |rollout| {
             let checks = rollout.roles[0].waves.first().map(|wave| &wave.checks);
-            checks.is_some_and(|checks| checks.iter().any(|c| c.answer.contains("--webhook-hosts")))
+            checks.is_some_and(|checks| {
+                checks
+                    .iter()
+                    .flat_map(|c| &c.result)
+                    .any(|it| it.reason.contains("--webhook-hosts"))
+            })
         })
         .await;
     assert_eq!(outside.asked.lock().unwrap().len(), 0);
@@ -121,7 +128,10 @@ async fn a_wave_waits_for_the_person_that_its_gate_asks() {
     let id = scene.start("asking").await;
     scene
         .until(&id, "the person to be waited for", |rollout| {
-            rollout.waiting.iter().any(|what| what.contains("platform"))
+            rollout
+                .waiting_reasons
+                .iter()
+                .any(|what| what.message.contains("platform"))
         })
         .await;
     scene.several_polls().await;
@@ -162,7 +172,10 @@ async fn a_no_that_is_said_while_the_rollout_is_paused_counts_when_it_is_resumed
     let id = scene.start("asking").await;
     scene
         .until(&id, "the person to be waited for", |rollout| {
-            rollout.waiting.iter().any(|what| what.contains("platform"))
+            rollout
+                .waiting_reasons
+                .iter()
+                .any(|what| what.message.contains("platform"))
         })
         .await;
     scene.cli.ok(&["rollout", "pause", &id]);
@@ -172,7 +185,7 @@ async fn a_no_that_is_said_while_the_rollout_is_paused_counts_when_it_is_resumed
         .as_user("carol")
         .ok(&["rollout", "fail", &id, "--reason", "dashboards are red"]);
     scene.several_polls().await;
-    assert_eq!(scene.api.rollout(&id).await.state, "paused");
+    assert_eq!(scene.api.rollout(&id).await.state_name(), "paused");
     scene.cli.ok(&["rollout", "resume", &id]);
     let halted = scene.state(&id, "halted").await;
     assert!(halted.cause.contains("platform"), "{}", halted.cause);
@@ -197,16 +210,21 @@ async fn a_check_without_a_source_of_evidence_is_inconclusive_and_says_so() {
         })
         .await;
     let checks = &seen.roles[0].waves[0].checks;
-    let flow = checks.iter().find(|c| c.check == "flow").unwrap();
-    assert_eq!(
-        flow.answer,
-        "inconclusive: The flow check needs own metrics, which this revision does not send"
-    );
-    assert!(
+    let of_kind = |kind: CheckKind| {
+        let mut checks = checks.iter();
         checks
-            .iter()
-            .any(|c| c.check == "resource regression" && c.observe)
+            .find(|c| c.spec.as_ref().unwrap().kind() == kind)
+            .unwrap()
+    };
+    let flow = of_kind(CheckKind::Flow).result.as_ref().unwrap();
+    assert_eq!(
+        (flow.outcome(), flow.reason.as_str()),
+        (
+            Outcome::Inconclusive,
+            "The flow check needs own metrics, which this revision does not send"
+        )
     );
+    assert!(of_kind(CheckKind::Resources).observe);
     scene.several_polls().await;
     assert_eq!(scene.offered(&hash).len(), 1, "inconclusive never passes");
 }

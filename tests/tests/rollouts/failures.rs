@@ -7,6 +7,7 @@ use muster_loadtest::{Behaviour, Script};
 use proto::api::MemberStatus;
 use system_tests::api::cause;
 use system_tests::scene::{BROKEN, Scene, rejects};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -229,7 +230,7 @@ async fn a_supervisor_that_rolled_back_by_itself_is_left_alone_and_shown() {
     let bad = scene.store(BROKEN).await;
     let id = scene.start("holding").await;
     let rollout = scene
-        .until(&id, "a stop", |rollout| rollout.state == "halted")
+        .until(&id, "a stop", |rollout| rollout.state_name() == "halted")
         .await;
     let canary = *scene.until_offered(&bad, 1).await.first().unwrap();
     let agent = scene.fleet.agent(canary);
@@ -244,7 +245,7 @@ async fn a_supervisor_that_rolled_back_by_itself_is_left_alone_and_shown() {
             .await
             .agent
             .unwrap();
-        holds(shown.state == "rolled back", shown)
+        holds(shown.state_name() == "rolled back", shown)
     })
     .await;
     scene.nobody_is_offered_anything().await;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use proto::api::Rollout;
 use system_tests::scene::Scene;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +32,7 @@ async fn a_server_that_is_killed_in_the_second_wave_goes_on_where_it_was() {
     assert_eq!(touched.len(), 6, "it soaks");
     scene.server.kill_and_restart();
     let rollout = scene.api.rollout(&id).await;
-    assert_eq!(rollout.state, "running");
+    assert_eq!(rollout.state_name(), "running");
     assert_eq!(members(&scene).await, before);
     assert_eq!(
         scene.offered(&hash).into_iter().collect::<BTreeSet<_>>(),

@@ -11,6 +11,7 @@ use system_tests::api::{cause, waiting};
 use system_tests::manifest::plan;
 use system_tests::raw::{self, Http, Script};
 use system_tests::scene::{BROKEN, Scene, rejects};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 const LONG: Duration = Duration::from_secs(600);
@@ -20,7 +21,7 @@ fn converged(members: u64) -> impl Fn(&Rollout) -> bool {
 }
 
 fn waits_for(rollout: &Rollout, kind: ReasonKind) -> bool {
-    assert_eq!(rollout.state, "running", "{}", rollout.cause);
+    assert_eq!(rollout.state_name(), "running", "{}", rollout.cause);
     waiting(rollout, kind).is_some()
 }
 
@@ -37,7 +38,11 @@ async fn rides_out_an_outage(waves: &[&str], updated: u64) {
     }
     let held = scene.until(&id, "an outage", |it| waits_for(it, ReasonKind::Outage));
     let waves = held.await.roles.remove(0).waves;
-    assert!(waves.iter().all(|wave| !wave.verdict.starts_with("fail")));
+    assert!(waves.iter().all(|wave| {
+        wave.result
+            .iter()
+            .all(|it| it.outcome() != proto::api::Outcome::Fail)
+    }));
     let done = scene.state(&id, "completed").await;
     assert_eq!(done.total.unwrap().converged, 20);
     assert_eq!(scene.offered(&hash).len(), 20);
@@ -112,8 +117,8 @@ async fn bad_health_without_an_error_is_a_departure_unless_the_agent_checks_in_a
         let id = turns_unhealthy(&scene, &mut agent, &mut http).await;
         loop {
             let rollout = scene.api.rollout(&id).await;
-            if rollout.state != "running" || rollout.total.unwrap().left == 1 {
-                return (rollout.state, rollout.cause);
+            if rollout.state_name() != "running" || rollout.total.unwrap().left == 1 {
+                return (rollout.state_name(), rollout.cause);
             }
             if checks_in {
                 http.ask(&agent.bare()).await;

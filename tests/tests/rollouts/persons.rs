@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use proto::api::RolloutVerb;
 use system_tests::scene::Scene;
+use system_tests::states::StateName;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_is_offered_anything_between_a_pause_and_its_resume() {
@@ -130,7 +131,7 @@ async fn a_rollback_that_is_repeated_under_its_key_is_answered_again_and_spares_
     let next = scene.start("canary").await;
     scene.state(&next, "running").await;
     assert_eq!(roll_back().await, first);
-    assert_eq!(scene.api.rollout(&next).await.state, "running");
+    assert_eq!(scene.api.rollout(&next).await.state_name(), "running");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -148,5 +149,5 @@ async fn a_resume_that_had_nothing_to_do_undoes_no_halt_when_it_is_repeated() {
     rollouts.resume_rollout(order.clone()).await.unwrap();
     scene.cli.ok(&["rollout", "halt", &id]);
     let again = rollouts.resume_rollout(order).await.unwrap();
-    assert_eq!(again.into_inner().state, "halted");
+    assert_eq!(again.into_inner().state_name(), "halted");
 }

@@ -5,6 +5,7 @@ use system_tests::api::Api;
 use system_tests::manifest::{Role, config, family, plan, role};
 use system_tests::raw::{FULL_STATE, Http, Script, Ws, offer};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 /// A server, and what to ask it.
@@ -73,8 +74,12 @@ impl Bench {
         eventually(SOON, &format!("rollout {state}"), async || {
             let rollout = self.api.rollout(id).await;
             holds(
-                rollout.state == state,
-                (&rollout.state, &rollout.total, &rollout.waiting),
+                rollout.state_name() == state,
+                (
+                    &rollout.state_name(),
+                    &rollout.total,
+                    &rollout.waiting_reasons,
+                ),
             )
         })
         .await;

@@ -120,8 +120,8 @@ async fn a_bridge_is_never_sent_a_collector_config() {
     offered(&mut http, &mut agent).await;
     polls_without_offer(&mut http, &mut bridge, 10).await;
     assert_eq!(
-        bench.api.agent("bridge").await.agent.unwrap().link,
-        "connected"
+        bench.api.agent("bridge").await.agent.unwrap().connection(),
+        proto::api::Connection::Connected
     );
 }
 

@@ -49,7 +49,10 @@ async fn a_farewell_is_answered_and_marks_the_agent_as_left_at_once() {
             ws.ask(&farewell).await
         };
         assert_eq!(reply.instance_uid, agent.uid);
-        assert_eq!(bench.api.agent(transport).await.agent.unwrap().link, "left");
+        assert_eq!(
+            bench.api.agent(transport).await.agent.unwrap().connection(),
+            proto::api::Connection::Left
+        );
     }
 }
 
@@ -71,11 +74,14 @@ async fn the_end_of_an_older_connection_does_not_disconnect_the_agent() {
     old.close().await;
     old.closed().await;
     assert!(!asks_full(&new.ask(&agent.bare()).await));
-    assert_eq!(bench.api.agent("a").await.agent.unwrap().link, "connected");
+    assert_eq!(
+        bench.api.agent("a").await.agent.unwrap().connection(),
+        proto::api::Connection::Connected
+    );
     new.close().await;
     eventually(SOON, "the agent to have left", async || {
-        let link = bench.api.agent("a").await.agent.unwrap().link;
-        holds(link == "left", link)
+        let link = bench.api.agent("a").await.agent.unwrap().connection();
+        holds(link == proto::api::Connection::Left, link)
     })
     .await;
 }

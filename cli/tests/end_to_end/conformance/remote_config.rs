@@ -3,6 +3,7 @@
 use proto::opamp::{AgentToServer, ComponentHealth, RemoteConfigStatuses};
 use system_tests::manifest::{family, role};
 use system_tests::raw::{self, Script, effective, healthy, offer};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 use super::bench::{Bench, asks_full, offered, polls_without_offer};
@@ -110,7 +111,7 @@ async fn a_failed_config_is_not_sent_again_and_its_error_is_kept() {
     );
     polls_without_offer(&mut http, &mut agent, 5).await;
     let shown = bench.api.agent("a").await;
-    assert_eq!(shown.agent.unwrap().state, "failed");
+    assert_eq!(shown.agent.unwrap().state_name(), "failed");
     assert_eq!(shown.status.unwrap().error, "unknown exporter debug/one");
     assert_eq!(shown.refused.len(), 1);
 }
@@ -169,7 +170,7 @@ async fn an_agent_that_rolled_back_by_itself_is_not_sent_the_config_again() {
     }
     polls_without_offer(&mut http, &mut agent, 10).await;
     assert_eq!(
-        bench.api.agent("a").await.agent.unwrap().state,
+        bench.api.agent("a").await.agent.unwrap().state_name(),
         "rolled back"
     );
 }

@@ -190,7 +190,10 @@ async fn a_message_with_nothing_new_counts_as_a_heartbeat() {
         http.ask(&agent.bare()).await;
     }
     let found = bench.api.agent("a").await;
-    assert_eq!(found.agent.unwrap().link, "connected");
+    assert_eq!(
+        found.agent.unwrap().connection(),
+        proto::api::Connection::Connected
+    );
     assert!(
         found.history.iter().all(|t| t.kind != "lost"),
         "{:?}",
@@ -210,13 +213,13 @@ async fn a_connected_agent_without_heartbeats_is_not_given_up() {
     bench.http().await.ask(&beating.full()).await;
     // By the time the one that promised heartbeats is lost, the other has been silent for as long.
     eventually(SOON, "the agent with heartbeats to be lost", async || {
-        let link = bench.api.agent("beats").await.agent.unwrap().link;
-        holds(link == "lost", link)
+        let link = bench.api.agent("beats").await.agent.unwrap().connection();
+        holds(link == proto::api::Connection::Lost, link)
     })
     .await;
     assert_eq!(
-        bench.api.agent("mute").await.agent.unwrap().link,
-        "connected"
+        bench.api.agent("mute").await.agent.unwrap().connection(),
+        proto::api::Connection::Connected
     );
 }
 
@@ -226,10 +229,10 @@ async fn an_agent_that_stops_polling_is_lost_after_its_intervals_and_back_at_its
     let mut agent = Script::new("a");
     let mut http = bench.http().await;
     http.ask(&agent.full()).await;
-    let link = async || bench.api.agent("a").await.agent.unwrap().link;
-    assert_eq!(link().await, "connected");
+    let link = async || bench.api.agent("a").await.agent.unwrap().connection();
+    assert_eq!(link().await, proto::api::Connection::Connected);
     eventually(SOON, "the agent to be lost", async || {
-        holds(link().await == "lost", link().await)
+        holds(link().await == proto::api::Connection::Lost, link().await)
     })
     .await;
     assert!(
@@ -237,7 +240,10 @@ async fn an_agent_that_stops_polling_is_lost_after_its_intervals_and_back_at_its
         "silence is no loss of messages"
     );
     eventually(SOON, "the agent to be back", async || {
-        holds(link().await == "connected", link().await)
+        holds(
+            link().await == proto::api::Connection::Connected,
+            link().await,
+        )
     })
     .await;
 }

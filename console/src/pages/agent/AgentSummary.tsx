@@ -88,7 +88,7 @@ export function AgentSummary({ agent, detail }: { agent: Agent; detail: AgentDet
                   </>
                 ),
                 Rollout: delivery?.rollout && <RolloutLink id={delivery.rollout} family={agent.family} />,
-                Conditions: agent.conditions.length > 0 && <Chips items={describeConditions(agent)} />,
+                Conditions: agent.conditionReasons.length > 0 && <Chips items={describeConditions(agent)} />,
                 Collector: [agent.service, agent.version].join(' ').trim(),
                 Platform: [agent.os, agent.arch].filter(Boolean).join('/'),
                 Transport: [agent.transport, detail.peer].filter(Boolean).join(' from '),

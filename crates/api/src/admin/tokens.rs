@@ -36,7 +36,6 @@ pub(super) fn token_view(t: &store::Token) -> api::Token {
         expires_ms: t.expires_ms,
         revoked_ms: t.revoked_ms,
         created_by: t.created_by.clone(),
-        role: role.to_owned(),
         team: team.to_owned(),
         rotated_ms: t.rotated_ms,
         overlap_until_ms: t

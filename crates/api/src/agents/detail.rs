@@ -47,7 +47,6 @@ impl Api {
         super::addons::blame(&mut detail);
         detail.drift = self.drift(&row, &desired, &detail.effective);
         let mut shown = api::Agent {
-            drift: detail.drift.iter().map(|d| d.kind.clone()).collect(),
             drift_kinds: detail.drift.iter().map(|d| d.drift_kind).collect(),
             ..line
         };

@@ -51,7 +51,6 @@ impl Api {
         });
         let policy = norms.policy(row);
         let describe = |drift: &Drift| api::Drift {
-            kind: drift.kind().name().to_owned(),
             drift_kind: control::typed::drift_kind(drift.kind()).into(),
             text: text(drift),
             differences: differences(drift),

@@ -5,7 +5,6 @@ use std::cmp::Ordering;
 
 use control::survey::drift::Norms;
 use control::typed;
-use fleet::bucket::Bucket;
 use otelconfig::redact::redact_text;
 use partition::Partition;
 use partition::client::Query;
@@ -220,7 +219,6 @@ fn deleted(uid: Uid) -> api::Agent {
     api::Agent {
         uid: uid.to_string(),
         name: uid.to_string(),
-        state: Bucket::Deleted.name().to_owned(),
         agent_state: api::AgentState::Deleted.into(),
         ..api::Agent::default()
     }
@@ -338,10 +336,6 @@ impl Api {
             .iter()
             .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())));
         self.with_version_warning(api::Agent {
-            drift: drift
-                .iter()
-                .map(|drift| drift.kind().name().to_owned())
-                .collect(),
             drift_kinds: drift
                 .iter()
                 .map(|drift| typed::drift_kind(drift.kind()).into())

@@ -280,8 +280,8 @@ mod tests {
         let found = findings(&[Verdict::NotValidated("it is not there".to_owned())]);
         let finding = &found[0];
         assert_eq!(
-            (finding.severity.as_str(), finding.role.as_str()),
-            ("warning", "agent")
+            (finding.level(), finding.role.as_str()),
+            (proto::api::Severity::Warning, "agent")
         );
         assert_eq!(
             finding.message,

@@ -197,11 +197,10 @@ fn role_diff(
             ..change.clone()
         }));
     }
-    let lines = changes.iter().map(ToString::to_string);
     RoleDiff {
         role: name.to_owned(),
         text: unified,
-        changes: lines.chain(invisible_change(&old, &new)).collect(),
+        line_endings: invisible_change(&old, &new).unwrap_or_default(),
         config_changes: changes.iter().map(typed::change).collect(),
     }
 }

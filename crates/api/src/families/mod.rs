@@ -24,7 +24,7 @@ use crate::operations::{Operator, status};
 use crate::{Api, heavy, long_errors, secrets};
 pub(super) use diff::{DIFF_TIME, revision_diff};
 pub(super) use manifests::problems;
-pub(super) use show::{approval, on_stop_name, summaries, summary, with_caveats};
+pub(super) use show::{approval, summaries, summary, with_caveats};
 
 type Reply<T> = Result<Response<T>, Status>;
 

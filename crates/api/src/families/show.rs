@@ -12,12 +12,11 @@ use control::revisions::{checks, history};
 use control::survey::{claims, drift};
 use control::typed;
 use fleet::offer::AgentState;
-use fleet::reasons::describe_gate;
-use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
+use fleet::rollout::PlanSpec;
 use fleet::waves::Size;
 use manifest::{
-    drift_name, duration_text, missing_name, owner_change_name, policy_text, settings_text,
-    size_text, versions_text,
+    drift_name, missing_name, owner_change_name, policy_text, settings_text, size_text,
+    versions_text,
 };
 use otelconfig::family::delivery_hash;
 use otelconfig::host::LocalConfig;
@@ -73,7 +72,6 @@ impl Api {
             view.failed += tally.agents * u64::from(tally.state.is_failing());
         }
         let drift = drift::of_family(&self.node, &view.name, tallies);
-        view.versions = drift.versions.to_string();
         view.version_counts = typed::versions(&drift.versions);
         view.outside_versions = drift.outside;
         view.drift = drift.kinds;
@@ -130,8 +128,7 @@ impl Api {
         api::Revision {
             number: stored.number,
             hash: hex::encode(&stored.hash),
-            state: state_of(stored).1.to_owned(),
-            revision_state: state_of(stored).0.into(),
+            revision_state: state_of(stored).into(),
             author: stored.author.clone(),
             created_ms: stored.created_ms,
             roles: roles.collect(),
@@ -233,8 +230,7 @@ pub(crate) fn summary(stored: &store::Revision) -> api::RevisionSummary {
     api::RevisionSummary {
         number: stored.number,
         hash: hex::encode(&stored.hash),
-        state: state_of(stored).1.to_owned(),
-        revision_state: state_of(stored).0.into(),
+        revision_state: state_of(stored).into(),
         author: stored.author.clone(),
         created_ms: stored.created_ms,
         note: stored.note.clone(),
@@ -275,17 +271,16 @@ pub(crate) fn approval(given: &store::Approval) -> api::Approval {
     }
 }
 
-/// With its released name.
-fn state_of(revision: &store::Revision) -> (api::RevisionState, &'static str) {
+fn state_of(revision: &store::Revision) -> api::RevisionState {
     use api::RevisionState as Shown;
     match revision.state() {
-        _ if !revision.rejected.is_empty() => (Shown::Rejected, "rejected"),
-        RevisionState::Unspecified | RevisionState::Draft => (Shown::Draft, "draft"),
-        RevisionState::Validated => (Shown::Validated, "validated"),
-        RevisionState::Approved => (Shown::Approved, "approved"),
-        RevisionState::Active => (Shown::Active, "active"),
-        RevisionState::Superseded => (Shown::Superseded, "superseded"),
-        RevisionState::Rejected => (Shown::Rejected, "rejected"),
+        _ if !revision.rejected.is_empty() => Shown::Rejected,
+        RevisionState::Unspecified | RevisionState::Draft => Shown::Draft,
+        RevisionState::Validated => Shown::Validated,
+        RevisionState::Approved => Shown::Approved,
+        RevisionState::Active => Shown::Active,
+        RevisionState::Superseded => Shown::Superseded,
+        RevisionState::Rejected => Shown::Rejected,
     }
 }
 
@@ -386,11 +381,8 @@ pub(super) fn budget(documents: &Documents, loads: Option<BTreeMap<String, Load>
 
 /// `source` is `None` for a built-in plan.
 fn plan_view(name: &str, plan: &PlanSpec, source: Option<&str>) -> api::Plan {
-    let wave = |w: &WaveSpec| format!("{} soak {}", size_text(w.size), duration_text(w.soak_ms));
     api::Plan {
         name: name.to_owned(),
-        waves: plan.waves.iter().map(wave).collect(),
-        on_stop: on_stop_name(plan.on_stop).to_owned(),
         stop_action: typed::on_stop(plan.on_stop).into(),
         wave_specs: (plan.waves.iter().enumerate())
             .map(|(at, wave)| typed::wave(wave, at == 0))
@@ -404,18 +396,6 @@ fn plan_view(name: &str, plan: &PlanSpec, source: Option<&str>) -> api::Plan {
         implicit_last_wave: !plan.waves.iter().any(|wave| {
             wave.size == Size::Percent(WHOLE) && wave.selector.is_none() && wave.zone.is_none()
         }),
-        gates: (plan.waves.iter().enumerate())
-            .map(|(at, wave)| describe_gate(wave, at == 0))
-            .collect(),
-    }
-}
-
-pub(crate) fn on_stop_name(on_stop: OnStop) -> &'static str {
-    match on_stop {
-        OnStop::Default => "first wave rolls back, later ones hold; crashes roll back all",
-        OnStop::Hold => "hold",
-        OnStop::RollBackWave => "roll back the wave",
-        OnStop::RollBackAll => "roll back all",
     }
 }
 

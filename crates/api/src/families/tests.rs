@@ -42,11 +42,20 @@ fn documents() -> Documents {
 #[test]
 fn a_rejected_revision_is_shown_as_such_whatever_its_stored_state() {
     let mut revision = store::Revision::default();
-    assert_eq!(show::summary(&revision).state, "draft");
+    assert_eq!(
+        show::summary(&revision).revision_state(),
+        api::RevisionState::Draft
+    );
     revision.set_state(RevisionState::Validated);
-    assert_eq!(show::summary(&revision).state, "validated");
+    assert_eq!(
+        show::summary(&revision).revision_state(),
+        api::RevisionState::Validated
+    );
     revision.rejected = "bob: breaks prod".to_owned();
-    assert_eq!(show::summary(&revision).state, "rejected");
+    assert_eq!(
+        show::summary(&revision).revision_state(),
+        api::RevisionState::Rejected
+    );
     assert_eq!(show::summary(&revision).rejected, "bob: breaks prod");
 }
 

@@ -6,7 +6,6 @@ use control::rollout::evidence::total_cost;
 use control::typed;
 use fleet::bucket::{Bucket, Counts};
 use fleet::offer::Failure;
-use fleet::reasons::describe_gate;
 use fleet::rollout::{CheckSpec, Observed, Role, Rollout, State, Verdict};
 use proto::api::{self, RoleState, WaveState};
 use proto::store;
@@ -55,22 +54,17 @@ pub(super) fn role_view(
             ..wave_view(rollout, role, wave, observed)
         });
     let waves: Vec<_> = waves.collect();
-    let (state, role_state) = match (role.done, role.open_waves) {
-        _ if rollout.state == State::RolledBack && role.open_waves > 0 => {
-            ("returned", RoleState::Returned)
-        }
-        (true, _) => ("done", RoleState::Done),
-        (false, 0) if rollout.state.is_final() => ("not begun", RoleState::NotBegun),
-        (false, 0) => ("waiting", RoleState::Waiting),
-        (false, _) if rollout.state == State::RollingBack => {
-            ("rolling back", RoleState::RollingBack)
-        }
-        (false, _) if rollout.state == State::Running => ("running", RoleState::Running),
-        (false, _) => ("stopped", RoleState::Stopped),
+    let role_state = match (role.done, role.open_waves) {
+        _ if rollout.state == State::RolledBack && role.open_waves > 0 => RoleState::Returned,
+        (true, _) => RoleState::Done,
+        (false, 0) if rollout.state.is_final() => RoleState::NotBegun,
+        (false, 0) => RoleState::Waiting,
+        (false, _) if rollout.state == State::RollingBack => RoleState::RollingBack,
+        (false, _) if rollout.state == State::Running => RoleState::Running,
+        (false, _) => RoleState::Stopped,
     };
     api::RoleRollout {
         role: role.name.clone(),
-        state: state.to_owned(),
         role_state: role_state.into(),
         members: match observed.evidence_age_ms {
             Some(_) => seen.iter().map(Counts::members).sum(),
@@ -91,20 +85,16 @@ fn wave_view(rollout: &Rollout, role: &Role, wave: u32, observed: &Observed) -> 
         .rollback
         .as_ref()
         .is_some_and(|back| back.scope.has(&role.name, wave as usize));
-    let (state, wave_state) = match (&verdict, rollout.state) {
-        (None, _) => ("waiting", WaveState::Waiting),
-        (_, State::RollingBack) if is_covered => ("going back", WaveState::RollingBack),
-        _ if is_covered && rollout.is_rollback_halted() => {
-            ("halted on its way back", WaveState::RollbackHalted)
-        }
-        _ if is_covered => ("returned", WaveState::Returned),
-        _ if !is_current => ("passed", WaveState::Passed),
-        (Some(Verdict::Pass), State::Running) => ("soaking", WaveState::Soaking),
-        (_, State::Running) if rollout.awaits_only_metrics(role, observed) => {
-            ("soaking", WaveState::Soaking)
-        }
-        (_, State::Running) => ("in flight", WaveState::InFlight),
-        _ => ("stopped", WaveState::Stopped),
+    let wave_state = match (&verdict, rollout.state) {
+        (None, _) => WaveState::Waiting,
+        (_, State::RollingBack) if is_covered => WaveState::RollingBack,
+        _ if is_covered && rollout.is_rollback_halted() => WaveState::RollbackHalted,
+        _ if is_covered => WaveState::Returned,
+        _ if !is_current => WaveState::Passed,
+        (Some(Verdict::Pass), State::Running) => WaveState::Soaking,
+        (_, State::Running) if rollout.awaits_only_metrics(role, observed) => WaveState::Soaking,
+        (_, State::Running) => WaveState::InFlight,
+        _ => WaveState::Stopped,
     };
     let checks = match role.judged().contains(&wave) && !rollout.state.is_final() {
         true => rollout.check_verdicts(role, wave, observed),
@@ -116,12 +106,9 @@ fn wave_view(rollout: &Rollout, role: &Role, wave: u32, observed: &Observed) -> 
             Some(_) => counts.members(),
             None => role.wave_size(wave),
         },
-        state: state.to_owned(),
         counts: Some(counts_view(&counts)),
-        gate: describe_gate(&spec, wave == 0),
         wave_state: wave_state.into(),
         spec: Some(typed::wave(&spec, wave == 0)),
-        verdict: verdict.iter().map(Verdict::to_string).collect(),
         result: verdict.as_ref().map(typed::verdict),
         soaked_ms: if is_current { role.soaked_ms } else { 0 },
         soak_ms: spec.soak_ms,
@@ -132,9 +119,7 @@ fn wave_view(rollout: &Rollout, role: &Role, wave: u32, observed: &Observed) -> 
 
 fn check_view((spec, verdict): (CheckSpec, Verdict)) -> api::CheckAnswer {
     api::CheckAnswer {
-        check: spec.check.to_string(),
         observe: spec.observe,
-        answer: verdict.to_string(),
         spec: Some(typed::check(&spec)),
         result: Some(typed::verdict(&verdict)),
     }

@@ -3,7 +3,6 @@
 use clap::Args;
 use proto::api::{self, RolloutState};
 
-use crate::compat::rollout_state;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, Governance, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
@@ -126,7 +125,7 @@ async fn confirm_revision(
     let open = client.call(action, Rollouts::list_rollouts, &list).await?;
     let open = open.rollouts;
     let is_waiting =
-        |rollout: &&api::Rollout| rollout_state(rollout) == RolloutState::AwaitingApproval;
+        |rollout: &&api::Rollout| rollout.rollout_state() == RolloutState::AwaitingApproval;
     // As on the server, the revision and plan default to those of the waiting rollout.
     let number = match request.revision {
         0 => open.iter().find(is_waiting).map_or(0, |rollout| rollout.to),

@@ -226,10 +226,7 @@ fn shows_more(saved: &api::PreviewResponse, confirmed: &api::PreviewResponse) ->
             .conflicts
             .iter()
             .any(|it| !confirmed.conflicts.contains(it))
-        || saved
-            .takeovers
-            .iter()
-            .any(|it| !confirmed.takeovers.contains(it))
+        || (saved.takeover_counts.iter()).any(|it| !confirmed.takeover_counts.contains(it))
 }
 
 /// A manifest with the configs that it references.

@@ -1,9 +1,9 @@
 //! `muster preview`: shows what a rollout of a revision would do, without changing any agent.
 
 use clap::{Args, ValueEnum};
+use manifest::checks::is_error;
 use proto::api;
 
-use crate::compat::is_error;
 use crate::exit::Failure;
 use crate::operator::client::{Client, Families};
 use crate::operator::moment::revision;

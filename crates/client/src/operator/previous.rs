@@ -2,7 +2,6 @@
 
 use proto::api::{self, RolloutState};
 
-use crate::compat::rollout_state;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, Overlays, Rollouts};
 use crate::render::overlays::PREFIX;
@@ -112,11 +111,11 @@ fn before_stable(history: &History, rollouts: &[api::Rollout]) -> Option<u64> {
     }
     // The baseline can stop every pipeline, so a job that is run again must not go on to it.
     let is_own =
-        |it: &&api::Rollout| rollout_state(it) == RolloutState::Completed && it.parent.is_empty();
+        |it: &&api::Rollout| it.rollout_state() == RolloutState::Completed && it.parent.is_empty();
     let went_back = rollouts.iter().find(is_own).is_some_and(|it| it.back);
     rollouts
         .iter()
-        .filter(|it| rollout_state(it) == RolloutState::Completed && original(it.to) == stable)
+        .filter(|it| it.rollout_state() == RolloutState::Completed && original(it.to) == stable)
         .map(|it| original(it.from))
         .find(|from| *from < stable)
         .filter(|from| *from != 0 || !went_back)

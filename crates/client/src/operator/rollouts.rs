@@ -5,7 +5,6 @@ mod undo;
 use clap::{Args, Subcommand};
 use proto::api;
 
-use crate::compat::rollout_state;
 use crate::exit::Failure;
 use crate::operator::client::{Client, Overlays, Rollouts, idempotency_key};
 use crate::operator::list_watch::{self, WatchOption};
@@ -273,7 +272,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Rollback(args) if args.wait => {
             // A retried job gets the result of the first one.
             let mut rollout = read(client, &args.order.verb.rollout).await?;
-            if rollout_state(&rollout) != api::RolloutState::RolledBack {
+            if rollout.rollout_state() != api::RolloutState::RolledBack {
                 rollout = order(Verb::Rollback, args.order, client).await?;
             }
             watch::rollback(rollout, args.until, client, out).await

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use manifest::checks::is_error;
 use proto::api::{self, RolloutState};
 use tokio::time::Instant;
 
-use crate::compat::{is_error, rollout_state};
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
@@ -218,7 +218,7 @@ async fn start(
 /// Polls until the server has listed the rollout's agents, so that the printed counts are not all zero.
 pub(super) async fn with_members(mut rollout: api::Rollout, client: &Client) -> api::Rollout {
     let deadline = Instant::now() + MEMBERS_TIMEOUT;
-    while rollout_state(&rollout) == RolloutState::Planned && Instant::now() < deadline {
+    while rollout.rollout_state() == RolloutState::Planned && Instant::now() < deadline {
         tokio::time::sleep(POLL).await;
         match rollout::read(client, &rollout.id).await {
             Ok(next) => rollout = next,
@@ -330,13 +330,13 @@ fn check_reach(
     if !render_preview::needs_reach(preview) || request.reach != 0 || has_errors {
         return Ok(());
     }
-    let why = if preview.takeovers.is_empty() {
+    let taken = render_preview::takeovers(preview);
+    let why = if taken.is_empty() {
         format!(
             "more than the limit of {}",
             plural(preview.reach_limit, "agent")
         )
     } else {
-        let taken: Vec<String> = preview.takeovers.iter().map(|line| clean(line)).collect();
         format!("and take over {}", taken.join(", "))
     };
     let what = format!(
@@ -391,7 +391,10 @@ mod tests {
         let preview = api::PreviewResponse {
             members: 3,
             reach_limit: 100,
-            takeovers: vec!["1 agent from family web".into()],
+            takeover_counts: vec![api::Takeover {
+                family: "web".into(),
+                agents: 1,
+            }],
             ..Default::default()
         };
         let failure = check_reach(&preview, &request("", 0)).unwrap_err();

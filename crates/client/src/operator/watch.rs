@@ -10,7 +10,6 @@ use proto::api::{Rollout, RolloutState, WatchRolloutRequest};
 use tokio::time::Instant;
 use tonic::Status;
 
-use crate::compat::rollout_state;
 use crate::exit::{Code, Failure};
 use crate::operator::client::Client;
 use crate::operator::diagnose::http_status;
@@ -62,7 +61,7 @@ pub async fn rollback(
 ) -> Result<(), Failure> {
     let last = to_end(watched, until, client, out, async |_| {}).await?;
     if !matches!(
-        rollout_state(&last),
+        last.rollout_state(),
         RolloutState::RolledBack | RolloutState::Aborted
     ) {
         verdict(&last)?;
@@ -333,7 +332,7 @@ impl Screen {
 /// Whether nothing more will happen: it ended, it asks, or it halted and is not rolling back by itself.
 fn is_over(rollout: &Rollout, through_halts: bool) -> bool {
     use RolloutState::{Aborted, Completed, Halted, RolledBack, Superseded};
-    match rollout_state(rollout) {
+    match rollout.rollout_state() {
         Completed | RolledBack | Aborted | Superseded => true,
         Halted => !through_halts && rollout.rolling_back.is_empty(),
         _ if asks(rollout) => !through_halts,
@@ -343,7 +342,7 @@ fn is_over(rollout: &Rollout, through_halts: bool) -> bool {
 }
 
 fn verdict(last: &Rollout) -> Result<(), Failure> {
-    if rollout_state(last) == RolloutState::Completed {
+    if last.rollout_state() == RolloutState::Completed {
         return Ok(());
     }
     let (id, family) = (clean(&last.id), clean(&last.family));
@@ -365,7 +364,7 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
             render::state_and_cause(last)
         ),
     );
-    Err(match rollout_state(last) {
+    Err(match last.rollout_state() {
         RolloutState::Halted => failure.hint(format!(
             "details: muster rollout get {id}\nresume:  muster rollout resume {lead}\nundo:    muster {}",
             clean(&undo(last))
@@ -394,18 +393,18 @@ async fn after(timeout: Option<Duration>) {
 mod tests {
     use super::*;
 
-    fn rollout(state: &str) -> Rollout {
+    fn rollout(state: RolloutState) -> Rollout {
         Rollout {
             id: "r1".into(),
             family: "f".into(),
-            state: state.into(),
+            rollout_state: state.into(),
             ..Default::default()
         }
     }
 
     #[test]
     fn a_question_ends_a_wait_and_another_pause_does_not() {
-        let mut paused = rollout("paused");
+        let mut paused = rollout(RolloutState::Paused);
         assert!(!is_over(&paused, false));
 
         let detail = "Source otlp fell".to_owned();
@@ -460,29 +459,30 @@ mod tests {
 
     #[test]
     fn only_completion_is_success() {
-        assert!(verdict(&rollout("completed")).is_ok());
-        for state in ["halted", "rolled back", "aborted", "superseded"] {
+        assert!(verdict(&rollout(RolloutState::Completed)).is_ok());
+        use RolloutState::{Aborted, Halted, RolledBack, Superseded};
+        for state in [Halted, RolledBack, Aborted, Superseded] {
             assert_eq!(
                 verdict(&rollout(state)).unwrap_err().code(),
                 Code::NotCompleted,
-                "{state}"
+                "{state:?}"
             );
         }
     }
 
     #[test]
     fn halt_ends_a_watch_unless_it_follows_or_rolls_back_by_itself() {
-        assert!(is_over(&rollout("halted"), false));
-        assert!(!is_over(&rollout("halted"), true));
+        assert!(is_over(&rollout(RolloutState::Halted), false));
+        assert!(!is_over(&rollout(RolloutState::Halted), true));
         assert!(!is_over(
             &Rollout {
                 rolling_back: "wave 1 of agent".into(),
-                ..rollout("halted")
+                ..rollout(RolloutState::Halted)
             },
             false
         ));
-        assert!(!is_over(&rollout("paused"), false));
-        assert!(!is_over(&rollout("rolling back"), false));
-        assert!(!is_over(&rollout("awaiting approval"), false));
+        assert!(!is_over(&rollout(RolloutState::Paused), false));
+        assert!(!is_over(&rollout(RolloutState::RollingBack), false));
+        assert!(!is_over(&rollout(RolloutState::AwaitingApproval), false));
     }
 }

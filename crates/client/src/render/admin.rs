@@ -1,6 +1,7 @@
 //! The output of `muster tokens`.
 
 use proto::api;
+use proto::enums::words;
 
 use crate::render::table::table;
 use crate::render::text::{clean, key_values, or_dash, timestamp};
@@ -24,12 +25,16 @@ pub fn tokens(response: &api::ListTokensResponse, style: &Style) -> String {
         ],
         response.tokens.iter().map(|token| {
             let (tone, state) = token_state(token, style);
+            let role = match token.operator_role() {
+                api::OperatorRole::Unspecified => "-".to_owned(),
+                role => words(role),
+            };
             vec![
                 clean(&token.name).into(),
                 clean(&token.kind).into(),
                 match token.team.as_str() {
-                    "" => or_dash(&token.role).into(),
-                    team => clean(&format!("{}@{team}", token.role)).into(),
+                    "" => role.into(),
+                    team => clean(&format!("{role}@{team}")).into(),
                 },
                 key_values(&token.labels).into(),
                 or_dash(&token.accepted_by.join(",")).into(),

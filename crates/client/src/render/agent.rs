@@ -1,6 +1,7 @@
 //! The output of `muster agents get` and `agents history`.
 
 use proto::api;
+use proto::enums::words;
 
 use crate::render::agents::{delivery, health, last_seen};
 use crate::render::beside::commands::for_condition;
@@ -134,7 +135,7 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> Strin
             "Role",
             assignment(&agent.family, &agent.role, agent.revision),
         ),
-        ("State", style.state(&agent.state)),
+        ("State", style.state(&words(agent.agent_state()))),
         ("Health", style.paint(tone, &health)),
         ("Error", style.paint(Tone::Bad, &clean(&agent.error))),
         (
@@ -208,7 +209,7 @@ fn config(response: &api::AgentDetail, style: &Style) -> String {
 }
 
 fn drift(drift: &api::Drift) -> String {
-    let mut text = format!("{}: {}\n", clean(&drift.kind), clean(&drift.text));
+    let mut text = format!("{}: {}\n", words(drift.drift_kind()), clean(&drift.text));
     for difference in &drift.differences {
         text += &format!("  {}\n", clean(difference));
     }
@@ -322,11 +323,10 @@ mod tests {
     #[test]
     fn drift_shows_its_keys_and_the_servers_reaction() {
         let content = api::Drift {
-            kind: "content".into(),
+            drift_kind: api::DriftKind::Content.into(),
             text: "1 key differs".into(),
             differences: vec!["exporters.otlp.endpoint: a → b (edited by hand)".into()],
             answer: "reported".into(),
-            ..Default::default()
         };
         let response = api::AgentDetail {
             drift: vec![content],

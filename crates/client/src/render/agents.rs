@@ -5,8 +5,8 @@ pub mod usage;
 
 use comfy_table::Cell;
 use proto::api::{self, AgentState, Connection};
+use proto::enums::words;
 
-use crate::compat::{agent_state, connection};
 use crate::render::table::table;
 use crate::render::text::{age, assignment, clean, key_values, or_dash, plural, thousands};
 use crate::render::{Style, Tone};
@@ -95,25 +95,25 @@ fn conditions(agent: &api::Agent) -> Vec<String> {
 }
 
 fn is_disconnected(agent: &api::Agent) -> bool {
-    matches!(connection(agent), Connection::Lost | Connection::Left)
+    matches!(agent.connection(), Connection::Lost | Connection::Left)
 }
 
 /// The time since the agent's last report, such as `12s`, or `3m (lost)` if it is disconnected.
 pub fn last_seen(agent: &api::Agent) -> String {
     let seen = age(agent.last_seen_ms_ago);
     match is_disconnected(agent) {
-        true => format!("{seen} ({})", clean(&agent.link)),
+        true => format!("{seen} ({})", words(agent.connection())),
         false => seen,
     }
 }
 
 /// A suffix for the STATE column, such as ` (drift: content, version)`. Empty without drift.
 fn drift(agent: &api::Agent) -> String {
-    if agent.drift.is_empty() {
+    if agent.drift_kinds.is_empty() {
         return String::new();
     }
-    let kinds = clean(&agent.drift.join(", "));
-    if agent_state(agent) == AgentState::Drifted {
+    let kinds = Vec::from_iter(agent.drift_kinds().map(words)).join(", ");
+    if agent.agent_state() == AgentState::Drifted {
         format!(" ({kinds})")
     } else {
         format!(" (drift: {kinds})")
@@ -143,7 +143,7 @@ fn row(agent: &api::Agent, extra: Extra, style: &Style) -> Vec<Cell> {
         or_dash(&agent.version).into(),
         platform.into(),
         assignment(&agent.family, &agent.role, agent.revision).into(),
-        style.state_cell_with(&agent.state, &drift(agent)),
+        style.state_cell_with(&words(agent.agent_state()), &drift(agent)),
         style.cell(tone, &health),
         last_seen(agent).into(),
     ];
@@ -175,9 +175,9 @@ pub mod tests {
             version: "0.160.0".into(),
             os: "linux".into(),
             arch: "amd64".into(),
-            link: "connected".into(),
+            connection: Connection::Connected.into(),
             healthy: true,
-            state: "converged".into(),
+            agent_state: AgentState::Converged.into(),
             family: "pii".into(),
             role: "agent".into(),
             revision: 7,
@@ -190,9 +190,9 @@ pub mod tests {
     fn row_shows_assignment_state_and_health() {
         let lost = api::Agent {
             name: "db-1".into(),
-            link: "lost".into(),
+            connection: Connection::Lost.into(),
             family: String::new(),
-            state: "unassigned".into(),
+            agent_state: AgentState::Unassigned.into(),
             healthy: false,
             health_status: "StatusFatalError".into(),
             last_seen_ms_ago: 180_000,
@@ -200,7 +200,7 @@ pub mod tests {
         };
         let unhealthy = api::Agent {
             name: "db-2".into(),
-            link: "connected".into(),
+            connection: Connection::Connected.into(),
             ..lost.clone()
         };
         let response = api::ListAgentsResponse {
@@ -242,13 +242,16 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
 
     #[test]
     fn drift_kinds_follow_the_state() {
-        let drifted = |state: &str| api::Agent {
-            state: state.into(),
-            drift: vec!["content".into(), "version".into()],
+        let drifted = |state: AgentState| api::Agent {
+            agent_state: state.into(),
+            drift_kinds: vec![
+                api::DriftKind::Content.into(),
+                api::DriftKind::Version.into(),
+            ],
             ..agent()
         };
         let response = api::ListAgentsResponse {
-            agents: vec![drifted("drifted"), drifted("converged")],
+            agents: vec![drifted(AgentState::Drifted), drifted(AgentState::Converged)],
             ..Default::default()
         };
         let text = list(&response, false, &Style::default());

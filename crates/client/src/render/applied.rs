@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use manifest::checks::is_error;
 use proto::api;
 
-use crate::compat::is_error;
 use crate::render::text::{clean, cut, grouped, indent, plural, prefixed, roles};
 use crate::render::{Style, Tone};
 
@@ -84,20 +84,20 @@ pub fn keep_config(agents: u64) -> String {
 /// One line for each validation error, warning or note, with all the roles that have it.
 pub fn findings(findings: &[api::Finding], style: &Style) -> String {
     let same = |a: &api::Finding, b: &api::Finding| {
-        (&a.severity, &a.path, &a.message) == (&b.severity, &b.path, &b.message)
+        (a.level, &a.path, &a.message) == (b.level, &b.path, &b.message)
     };
     let line = |group: Vec<&api::Finding>| {
         let finding = group[0];
-        let (tone, severity) = match finding.severity.as_str() {
-            _ if finding.note => (Tone::Quiet, "note"),
-            severity if is_error(finding) => (Tone::Bad, severity),
-            severity => (Tone::InProgress, severity),
+        let (tone, severity) = match (finding.note, is_error(finding)) {
+            (true, _) => (Tone::Quiet, "note"),
+            (_, true) => (Tone::Bad, "error"),
+            (_, false) => (Tone::InProgress, "warning"),
         };
         let roles = prefixed(" ", &roles(group.iter().map(|it| it.role.as_str())));
         let path = prefixed(" ", &finding.path);
         format!(
             "{}{roles}{path}: {}\n",
-            style.paint(tone, &clean(severity)),
+            style.paint(tone, severity),
             clean(&finding.message)
         )
     };
@@ -174,7 +174,7 @@ family/old pruned
             revision: 1,
             draft: true,
             findings: vec![api::Finding {
-                severity: "error".into(),
+                level: api::Severity::Error.into(),
                 message: "its config cannot be merged".into(),
                 role: "agent".into(),
                 ..Default::default()
@@ -191,7 +191,7 @@ family/old pruned
     #[test]
     fn apply_shows_each_change_with_its_warnings() {
         let finding = api::Finding {
-            severity: "warning".into(),
+            level: api::Severity::Warning.into(),
             path: "processors.foo".into(),
             message: "unused".into(),
             role: "agent".into(),

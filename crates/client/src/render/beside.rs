@@ -9,7 +9,6 @@ use proto::api::{
     WaveRollout, WaveState, Window,
 };
 
-use crate::compat::rollout_state;
 use crate::render::text::{age, clean, plural, revision, timestamp};
 use crate::render::{Style, Tone, restart_risks};
 
@@ -53,7 +52,7 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
         let family = clean(&rollout.family);
-        let stable = match rollout_state(rollout) {
+        let stable = match rollout.rollout_state() {
             RolloutState::Completed => rollout.to,
             _ => rollout.from,
         };
@@ -79,7 +78,7 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     }
     lines.extend(rollout.window.as_ref().and_then(|w| window(w, style)));
     if matches!(
-        rollout_state(rollout),
+        rollout.rollout_state(),
         RolloutState::Planned | RolloutState::AwaitingApproval
     ) {
         lines.extend(rollout.schedule.iter().map(|line| clean(line)));
@@ -90,7 +89,7 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
 /// What a rollout ended without seeing, and the command that shows it now.
 pub fn unconfirmed(rollout: &Rollout) -> Option<String> {
     let waves = rollout.roles.iter().flat_map(|role| &role.waves);
-    match rollout_state(rollout) {
+    match rollout.rollout_state() {
         RolloutState::Completed => {
             let mut flows = waves.filter_map(|wave| wave.evidence.as_ref()?.flow.as_ref());
             let text = "the rollout ended before it could verify data flow; `muster flows` shows whether data flows now";
@@ -119,7 +118,7 @@ pub fn remaining(rollout: &Rollout, style: &Style) -> Option<String> {
     let names = remaining.examples.iter().map(|uid| style.names.of(uid));
     let mut names: Vec<String> = names.map(|name| name.to_string()).collect();
     names.extend((remaining.agents > names.len() as u64).then(|| "…".to_owned()));
-    let bad = match rollout_state(rollout) {
+    let bad = match rollout.rollout_state() {
         RolloutState::Completed => revision(rollout.from),
         _ => revision(rollout.to),
     };
@@ -188,7 +187,8 @@ pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<
     let is_judged =
         [WaveState::InFlight, WaveState::Soaking, WaveState::Stopped].contains(&wave.wave_state());
     let line = |check: &CheckAnswer| {
-        let (kind, result) = (check.spec.as_ref()?.kind(), check.result.as_ref()?);
+        let (spec, result) = (check.spec.as_ref()?, check.result.as_ref()?);
+        let kind = spec.kind();
         // The counts already show how far the built-in checks are.
         let is_built_in = [
             CheckKind::Converged,
@@ -202,7 +202,10 @@ pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<
             Outcome::Fail if !check.observe => (Tone::Bad, result.reason.clone()),
             Outcome::Pass | Outcome::Inconclusive if is_built_in => return None,
             Outcome::Inconclusive if kind == CheckKind::Promote => return None,
-            Outcome::Pass => (Tone::Good, format!("Check {} passed", check.check)),
+            Outcome::Pass => (
+                Tone::Good,
+                format!("Check {} passed", super::plans::check(spec)),
+            ),
             _ => (Tone::InProgress, result.reason.clone()),
         };
         let note = if check.observe { " (not enforced)" } else { "" };
@@ -349,18 +352,17 @@ mod tests {
     #[test]
     fn built_in_checks_are_shown_only_when_they_fail() {
         let check = |kind: CheckKind, observe, outcome: Outcome, reason: &str| CheckAnswer {
-            check: "promql up".into(),
             observe,
             spec: Some(proto::api::Check {
                 kind: kind.into(),
-                ..Default::default()
+                argument: "up".into(),
+                observe,
             }),
             result: Some(proto::api::Verdict {
                 outcome: outcome.into(),
                 reason: reason.into(),
                 why: None,
             }),
-            ..Default::default()
         };
         let mut rollout = running();
         let wave = &mut rollout.roles[0].waves[1];
@@ -379,7 +381,7 @@ mod tests {
         ];
         let all = [
             "2 loop",
-            "Check promql up passed",
+            "Check promql `up` passed",
             "3 lose data (not enforced)",
             "Needs approval",
         ];
@@ -393,7 +395,7 @@ mod tests {
         passed.set_wave_state(WaveState::Passed);
         assert!(checks(&passed, None, &Style::default()).is_empty());
         assert!(
-            frame(&rollout, &Style::default()).contains("\n           Check promql up passed\n")
+            frame(&rollout, &Style::default()).contains("\n           Check promql `up` passed\n")
         );
     }
 

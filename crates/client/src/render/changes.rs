@@ -156,10 +156,10 @@ watched! {
 mod tests {
     use super::*;
 
-    fn list(agents: &[(&str, &str)], last_seen_ms_ago: u64) -> api::ListAgentsResponse {
-        let agent = |&(uid, state): &(&str, &str)| api::Agent {
+    fn list(agents: &[(&str, api::AgentState)], last_seen_ms_ago: u64) -> api::ListAgentsResponse {
+        let agent = |&(uid, state): &(&str, api::AgentState)| api::Agent {
             uid: uid.into(),
-            state: state.into(),
+            agent_state: state.into(),
             last_seen_ms_ago,
             ..agents::tests::agent()
         };
@@ -177,10 +177,16 @@ mod tests {
             let text = |it: Event| format!("{:?} {}", it.change, it.name);
             events.map(text).collect::<Vec<_>>()
         };
-        let both = [("a", "failed"), ("b", "failed")];
+        let both = [
+            ("a", api::AgentState::Failed),
+            ("b", api::AgentState::Failed),
+        ];
         assert_eq!(update(list(&both, 0)), ["Added a", "Added b"]);
         assert!(update(list(&both, 90_000)).is_empty());
-        let wider = [("a", "failed"), ("b", "pending pickup")];
+        let wider = [
+            ("a", api::AgentState::Failed),
+            ("b", api::AgentState::PendingPickup),
+        ];
         assert_eq!(update(list(&wider, 0)), ["Modified b"]);
         let mut partial = list(&[], 0);
         partial.unreadable.push(api::UnreadablePartition {

@@ -246,17 +246,15 @@ fn object_chapter(diff: &api::ObjectDiff, diff_lines: usize, style: &Style) -> C
         // The diff of the manifest is shown above.
         let overlay = overlay.filter(|(title, _)| *title != "Manifest");
         sections.extend(overlay.map(|(title, body)| (title, Preformatted, body)));
-        let takeovers = it
-            .takeovers
-            .iter()
-            .map(|it| format!("takes {}\n", clean(it)));
+        let takeovers = preview::takeovers(it).into_iter();
+        let takeovers = takeovers.map(|it| format!("takes {it}\n"));
         let reach = preview::reach(it, style) + &takeovers.collect::<String>();
         sections.extend([
             ("Reach", List, reach),
             ("Agents that match two roles", List, lines(&it.conflicts)),
             ("Left out", List, preview::left_out(it, style)),
             ("Waves", Preformatted, preview::order(it, style)),
-            ("Needs", List, lines(&it.needs)),
+            ("Needs", List, preview::needs(it)),
             (
                 "Leak tests",
                 Preformatted,
@@ -280,13 +278,16 @@ fn changes(diff: &api::ObjectDiff, lines: usize, style: &Style) -> String {
     for group in groups {
         text += &preview::group_heading(group, style);
         if !group.unchanged {
-            text += &head(&clean_lines(&generated::changes(&group.diff, style)), lines);
+            text += &head(
+                &clean_lines(&generated::changes(&preview::group_diff(group), style)),
+                lines,
+            );
         }
     }
     for role in diff.revisions.iter().flat_map(|it| &it.roles) {
         if !role.text.is_empty() && groups.iter().all(|it| it.role != role.role) {
             text += &format!("role {}, which no agent would get\n", clean(&role.role));
-            let folded = generated::unified(&role.text, &role.changes, style);
+            let folded = generated::unified(&role.text, &super::families::changes(role), style);
             text += &head(&clean_lines(&folded), lines);
         }
     }
@@ -297,7 +298,8 @@ fn changes(diff: &api::ObjectDiff, lines: usize, style: &Style) -> String {
 pub(super) mod tests {
     use super::*;
 
-    pub fn changed(name: &str, diff: &str) -> api::ObjectDiff {
+    /// `value` is that of an added setting.
+    pub fn changed(name: &str, value: &str) -> api::ObjectDiff {
         api::ObjectDiff {
             result: Some(api::apply_response::Result {
                 kind: "Family".into(),
@@ -314,7 +316,7 @@ pub(super) mod tests {
                 groups: vec![api::DiffGroup {
                     role: "agent".into(),
                     agents: 3,
-                    diff: diff.into(),
+                    changes: vec![preview::tests::added(name, value)],
                     ..Default::default()
                 }],
                 ..Default::default()
@@ -339,7 +341,7 @@ pub(super) mod tests {
     #[test]
     fn effects_and_refusals_of_all_objects_come_before_any_diff() {
         let mut response = api::DiffManifestsResponse {
-            objects: vec![changed("a", "+a: 1\n"), changed("b", "+b: 1\n")],
+            objects: vec![changed("a", "1"), changed("b", "1")],
             ..Default::default()
         };
         assert_eq!(Verdict::of(&response), Verdict::Passes);
@@ -363,7 +365,7 @@ Refusals
 
 Changes
   3 agents of role agent get this diff
-  +a: 1
+  + a: 1
 
 Reach
   3 members, 3 changed; the family owns 3 now; reach limit 10: within the limit

@@ -87,7 +87,7 @@ fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], style: &Styl
         row.extend([
             or_dash(&family.roles.join(",")).into(),
             family.precedence.to_string().into(),
-            or_dash(&family.versions).into(),
+            or_dash(&super::family::versions(&family.version_counts)).into(),
             or_dash(&family.version_policy).into(),
             or_dash(&family.owner_change).into(),
             or_dash(&family.drift_policy).into(),
@@ -106,7 +106,7 @@ pub fn diff(response: &api::DiffRevisionsResponse, style: &Style) -> String {
     let roles: Vec<_> = response
         .roles
         .iter()
-        .filter(|role| !role.text.is_empty() || !role.changes.is_empty())
+        .filter(|role| !role.text.is_empty() || !changes(role).is_empty())
         .collect();
     text += &effects::list(&response.effects, style);
     text += &findings(&response.findings, style);
@@ -120,12 +120,38 @@ pub fn diff(response: &api::DiffRevisionsResponse, style: &Style) -> String {
             "\n{}\n",
             style.paint(Tone::Title, &format!("role {}", clean(&role.role)))
         );
-        for change in generated::changes(&lines(&role.changes), style).lines() {
+        let changes = changes(role);
+        for change in generated::changes(&lines(&changes), style).lines() {
             text += &indent(&cut(change, CHANGE_WIDTH), 2);
         }
-        text += &unified(&generated::unified(&role.text, &role.changes, style), style);
+        text += &unified(&generated::unified(&role.text, &changes, style), style);
     }
     text
+}
+
+/// One line for each change to a role's configs.
+pub fn changes(role: &api::diff_revisions_response::RoleDiff) -> Vec<String> {
+    let mut lines = Vec::from_iter(role.config_changes.iter().map(change));
+    lines.extend(Some(role.line_endings.clone()).filter(|it| !it.is_empty()));
+    lines
+}
+
+/// For example, `~ processors.batch.timeout: 1s → 5s`. The text is not sanitised.
+pub fn change(change: &api::ConfigChange) -> String {
+    let api::ConfigChange {
+        path,
+        before,
+        after,
+        ..
+    } = change;
+    match change.kind() {
+        api::ChangeKind::Added => format!("+ {path}: {after}"),
+        api::ChangeKind::Removed => format!("- {path}"),
+        api::ChangeKind::Changed => format!("~ {path}: {before} → {after}"),
+        api::ChangeKind::NotComparable | api::ChangeKind::Unspecified => {
+            format!("? {path}: cannot be compared")
+        }
+    }
 }
 
 pub fn settings(changes: &[api::ConfigChange], style: &Style) -> String {
@@ -197,11 +223,13 @@ mod tests {
             source: "git".into(),
             outside_versions: 2,
             drift: vec![api::DriftCount {
-                kind: "content".into(),
+                drift_kind: api::DriftKind::Content.into(),
                 agents: 3,
-                ..Default::default()
             }],
-            versions: "12 × 0.151.0".into(),
+            version_counts: vec![api::VersionCount {
+                version: "0.151.0".into(),
+                agents: 12,
+            }],
             ..Default::default()
         };
         let families = |families| api::ListFamiliesResponse {
@@ -233,8 +261,13 @@ mod tests {
         let role = api::diff_revisions_response::RoleDiff {
             role: "agent".into(),
             text: "@@ -1 +1 @@\n-a: 1\n+a: 2\n".into(),
-            changes: vec!["selector: `a` → `b`".into()],
-            ..Default::default()
+            config_changes: vec![api::ConfigChange {
+                kind: api::ChangeKind::Changed.into(),
+                path: "a".into(),
+                before: "1".into(),
+                after: "2".into(),
+            }],
+            line_endings: "line endings: LF → CRLF".into(),
         };
         let response = api::DiffRevisionsResponse {
             from: 3,
@@ -244,7 +277,7 @@ mod tests {
         };
         assert_eq!(
             diff(&response, &Style::default()),
-            "r3 → r4\n\nrole agent\n  selector: `a` → `b`\n@@ -1 +1 @@\n-a: 1\n+a: 2\n"
+            "r3 → r4\n\nrole agent\n  ~ a: 1 → 2\n  line endings: LF → CRLF\n@@ -1 +1 @@\n-a: 1\n+a: 2\n"
         );
         let coloured = diff(
             &response,

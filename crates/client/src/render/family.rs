@@ -1,8 +1,9 @@
 //! The output of `muster families get` and `families validate`.
 
+use manifest::checks::is_error;
 use proto::api;
+use proto::enums::words;
 
-use crate::compat::is_error;
 use crate::render::applied::findings;
 use crate::render::governance::{given, tally};
 use crate::render::table::{facts, table};
@@ -53,7 +54,7 @@ pub fn validated(family: &str, response: &api::RevisionSummary, style: &Style) -
         "{} {} is {}\n{}",
         clean(family),
         revision(response.number),
-        style.state(&response.state),
+        style.state(&words(response.revision_state())),
         indent(&findings(&response.findings, style), 2)
     )
 }
@@ -74,7 +75,7 @@ pub fn outdated(families: &[api::Family], style: &Style) -> String {
 /// Counts the drifted agents by kind, such as `3 content, 1 version`. Empty without drift.
 pub fn drift(family: &api::Family) -> String {
     let counts = family.drift.iter();
-    let counts = counts.map(|d| format!("{} {}", thousands(d.agents), clean(&d.kind)));
+    let counts = counts.map(|d| format!("{} {}", thousands(d.agents), words(d.drift_kind())));
     counts.collect::<Vec<_>>().join(", ")
 }
 
@@ -117,7 +118,7 @@ fn head(family: &api::Family, overlays: String, style: &Style) -> String {
                 thousands(family.failed)
             ),
         ),
-        ("Versions", clean(&family.versions)),
+        ("Versions", versions(&family.version_counts)),
         (
             "Version policy",
             match clean(&family.version_policy) {
@@ -156,7 +157,11 @@ fn precedence(family: &api::Family, style: &Style) -> String {
 }
 
 fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) -> String {
-    let title = format!("Revision r{}, {}", revision.number, clean(&revision.state));
+    let title = format!(
+        "Revision r{}, {}",
+        revision.number,
+        words(revision.revision_state())
+    );
     let mut text = format!("\n{}\n", style.paint(Tone::Title, &title));
     text += &indent(
         &facts([
@@ -320,7 +325,7 @@ fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, style: &S
             let mut row = vec![
                 revision(r.number).into(),
                 short(&r.hash).into(),
-                style.state_cell(&r.state),
+                style.state_cell(&words(r.revision_state())),
                 or_dash(&r.author).into(),
                 style.age(r.created_ms).into(),
                 or_dash(&pointers.join(", ")).into(),
@@ -348,6 +353,15 @@ fn note(revision: &api::RevisionSummary) -> String {
     plural(errors as u64, "error") + &prefixed("; ", &note)
 }
 
+/// For example, `12 × 0.151.0, 1 unknown`.
+pub fn versions(counts: &[api::VersionCount]) -> String {
+    let count = |it: &api::VersionCount| match it.version.as_str() {
+        "" => format!("{} unknown", it.agents),
+        version => format!("{} × {}", it.agents, clean(version)),
+    };
+    Vec::from_iter(counts.iter().map(count)).join(", ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -373,7 +387,7 @@ mod tests {
             }),
             revision: Some(api::Revision {
                 number: 4,
-                state: "draft".into(),
+                revision_state: api::RevisionState::Draft.into(),
                 roles: vec![role],
                 ..Default::default()
             }),
@@ -457,7 +471,7 @@ mod tests {
     #[test]
     fn draft_shows_its_errors() {
         let findings = vec![api::Finding {
-            severity: "error".into(),
+            level: api::Severity::Error.into(),
             path: "exporters.debug".into(),
             message: "policy says no".into(),
             role: "agent".into(),
@@ -465,7 +479,7 @@ mod tests {
         }];
         let summary = api::RevisionSummary {
             number: 4,
-            state: "draft".into(),
+            revision_state: api::RevisionState::Draft.into(),
             note: "try".into(),
             findings: findings.clone(),
             ..Default::default()
@@ -473,7 +487,7 @@ mod tests {
         let response = api::FamilyDetail {
             revision: Some(api::Revision {
                 number: 4,
-                state: "draft".into(),
+                revision_state: api::RevisionState::Draft.into(),
                 findings,
                 ..Default::default()
             }),
@@ -499,19 +513,26 @@ mod tests {
             missing_components: "block".into(),
             drift_policy: "report".into(),
             version_policy: "from 0.150".into(),
-            versions: "12 × 0.151.0, 2 × 0.149.0".into(),
+            version_counts: vec![
+                api::VersionCount {
+                    version: "0.151.0".into(),
+                    agents: 12,
+                },
+                api::VersionCount {
+                    version: "0.149.0".into(),
+                    agents: 2,
+                },
+            ],
             outside_versions: 2,
             approvals: 2,
             drift: vec![
                 api::DriftCount {
-                    kind: "content".into(),
+                    drift_kind: api::DriftKind::Content.into(),
                     agents: 3,
-                    ..Default::default()
                 },
                 api::DriftCount {
-                    kind: "version".into(),
+                    drift_kind: api::DriftKind::Version.into(),
                     agents: 2,
-                    ..Default::default()
                 },
             ],
             ..Default::default()

@@ -1,12 +1,12 @@
 //! One screen of `muster rollout watch` and `rollout get`: a progress bar for each wave, the status and the errors.
 
 use proto::api::{Reason, RoleState, Rollout, RolloutState, WaveRollout, WaveState};
+use proto::enums;
 
-use crate::compat::{rollout_state, waits};
-use crate::render::beside::commands::commands;
+use crate::render::beside::commands::{commands, waits};
 use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
-use crate::render::rollout::{change, error, rollback_scope};
+use crate::render::rollout::{cause, change, error, rollback_scope, wave_state};
 use crate::render::text::{age, clean, indent, plural, thousands, timestamp};
 use crate::render::{Style, Tone, leak_tests, overlays, upgrade};
 
@@ -22,9 +22,11 @@ pub fn frame(rollout: &Rollout, style: &Style) -> String {
     lines.extend(origin(rollout, style).into_iter().map(below));
     let waits = waits(rollout);
     // While it awaits approval, the cause only has an older count of the approvals.
-    let is_outdated = rollout_state(rollout) == RolloutState::AwaitingApproval && !waits.is_empty();
-    if !rollout.cause.is_empty() && !is_outdated {
-        lines.push(below(clean(&rollout.cause)));
+    let is_outdated =
+        rollout.rollout_state() == RolloutState::AwaitingApproval && !waits.is_empty();
+    let cause = cause(rollout);
+    if !cause.is_empty() && !is_outdated {
+        lines.push(below(cause));
     }
     if !rollout.rolling_back.is_empty() {
         lines.push(below(
@@ -64,7 +66,7 @@ fn title(rollout: &Rollout, style: &Style) -> String {
         format!(
             "{}  {}",
             style.paint(Tone::Title, &what),
-            style.state(&rollout.state)
+            style.state(&enums::words(rollout.rollout_state()))
         ),
         clean(&rollout.id),
     ];
@@ -114,7 +116,7 @@ pub fn detail(rollout: &Rollout, style: &Style) -> String {
 
 /// Right after the start, the server is still listing the rollout's agents and every count is 0.
 fn is_being_prepared(rollout: &Rollout) -> bool {
-    rollout_state(rollout) == RolloutState::Planned
+    rollout.rollout_state() == RolloutState::Planned
         && rollout.overlay.is_none()
         && rollout.total.unwrap_or_default().members == 0
 }
@@ -127,13 +129,13 @@ fn figures(rollout: &Rollout, waits: &[Reason], style: &Style) -> Vec<String> {
     }
     for role in &rollout.roles {
         let state = match role.role_state() {
-            RoleState::Returned => "rolled back",
-            _ => &role.state,
+            RoleState::Returned => "rolled back".to_owned(),
+            state => enums::words(state),
         };
         lines.push(format!(
             "  role {}: {}, {}",
             clean(&role.role),
-            style.state(state),
+            style.state(&state),
             plural(role.members, "agent")
         ));
         for w in &role.waves {
@@ -195,7 +197,7 @@ fn wave(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String
         "    wave {} {}  {there}  {}{soak}",
         wave.number,
         bar(&changed, BAR, style),
-        style.state(&wave.state)
+        style.state(&wave_state(wave))
     );
     // The counts add nothing if all of the wave's agents are waiting or all have converged.
     if sum(&counts, Kind::Waiting) < wave.agents && sum(&changed, Kind::Good) < wave.agents {
@@ -232,9 +234,7 @@ pub mod tests {
     }
 
     pub fn in_state(state: RolloutState) -> Rollout {
-        let name = state.as_str_name().trim_start_matches("ROLLOUT_STATE_");
         Rollout {
-            state: name.to_lowercase().replace('_', " "),
             rollout_state: state.into(),
             ..running()
         }
@@ -264,7 +264,6 @@ pub mod tests {
         let passed = WaveRollout {
             number: 1,
             agents: 1,
-            state: "passed".into(),
             wave_state: WaveState::Passed.into(),
             counts: Some(Counts {
                 members: 1,
@@ -283,7 +282,6 @@ pub mod tests {
         let open = WaveRollout {
             number: 2,
             agents: 99,
-            state: "in flight".into(),
             wave_state: WaveState::InFlight.into(),
             counts: Some(second),
             ..Default::default()
@@ -296,7 +294,6 @@ pub mod tests {
         let waiting = WaveRollout {
             number: 3,
             agents: 900,
-            state: "waiting".into(),
             wave_state: WaveState::Waiting.into(),
             counts: Some(rest),
             ..Default::default()
@@ -307,11 +304,11 @@ pub mod tests {
             from: 3,
             to: 4,
             plan: "careful".into(),
-            state: "running".into(),
+            rollout_state: RolloutState::Running.into(),
             actor: "alice".into(),
             roles: vec![RoleRollout {
                 role: "agent".into(),
-                state: "running".into(),
+                role_state: RoleState::Running.into(),
                 members: 1_000,
                 waves: vec![passed, open, waiting],
                 ..Default::default()
@@ -392,7 +389,7 @@ pub mod tests {
     #[test]
     fn rollout_without_its_lists_says_so_instead_of_zeros() {
         let mut planned = Rollout {
-            state: "planned".into(),
+            rollout_state: RolloutState::Planned.into(),
             total: Some(Counts::default()),
             ..running()
         };
@@ -405,8 +402,11 @@ pub mod tests {
     #[test]
     fn halt_says_because_of_what() {
         let halted = Rollout {
-            state: "halted".into(),
-            cause: "1 failure in wave 1".into(),
+            rollout_state: RolloutState::Halted.into(),
+            causes: vec![proto::api::Reason {
+                message: "1 failure in wave 1".into(),
+                ..Default::default()
+            }],
             rolling_back: "wave 1 of agent".into(),
             ..running()
         };
@@ -421,7 +421,6 @@ pub mod tests {
     fn soak_shows_how_far_it_is() {
         let mut rollout = running();
         rollout.roles[0].waves[1] = WaveRollout {
-            state: "soaking".into(),
             wave_state: WaveState::Soaking.into(),
             soaked_ms: 180_000,
             soak_ms: 600_000,
@@ -433,7 +432,6 @@ pub mod tests {
     #[test]
     fn a_rollback_says_what_it_waits_for() {
         let back = WaveRollout {
-            state: "going back".into(),
             wave_state: WaveState::RollingBack.into(),
             counts: Some(Counts {
                 applying: 1,

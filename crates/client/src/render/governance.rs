@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use proto::api::{self, WindowState};
+use proto::enums::words;
 
-use crate::compat::{freeze_state, pin_state};
 use crate::render::table::table;
 use crate::render::text::{
     clean, or_dash, plural, prefixed, revision, shell_quote, short, thousands, timestamp,
@@ -34,7 +34,7 @@ pub fn approval_prompt(
         Some(open) => format!(
             ", in place of {}, which is {}",
             clean(&open.id),
-            clean(&open.state)
+            words(open.rollout_state())
         ),
         None => String::new(),
     };
@@ -166,11 +166,10 @@ pub fn freezes(response: &api::ListFreezesResponse, past: bool, style: &Style) -
     table(
         &headers,
         response.freezes.iter().map(|freeze| {
-            let tone = window_tone(freeze_state(freeze));
             let (from, until) = freeze_window(freeze);
             let mut row = vec![
                 clean(&freeze.name).into(),
-                style.cell(tone, &clean(&freeze.state)),
+                window_state(freeze.freeze_state(), style),
                 from.into(),
                 until.into(),
             ];
@@ -214,7 +213,7 @@ fn weekly(freeze: &api::Freeze) -> String {
 /// Confirms `freeze set` or `freeze end`.
 pub fn freeze(freeze: &api::Freeze, _: &Style) -> String {
     let name = clean(&freeze.name);
-    if freeze_state(freeze) == WindowState::Ended {
+    if freeze.freeze_state() == WindowState::Ended {
         return format!("freeze {name} has ended\n");
     }
     let blocked = match freeze.families.as_slice() {
@@ -222,7 +221,7 @@ pub fn freeze(freeze: &api::Freeze, _: &Style) -> String {
         some => families(some),
     };
     let (from, until) = freeze_window(freeze);
-    let recurs = match (&freeze.weekly, freeze_state(freeze)) {
+    let recurs = match (&freeze.weekly, freeze.freeze_state()) {
         (None, _) => String::new(),
         (Some(_), WindowState::Active) => format!(" every {}\nit holds now,", weekly(freeze)),
         (Some(_), _) => format!(" every {}\nit next holds", weekly(freeze)),
@@ -245,7 +244,7 @@ pub fn pins(response: &api::ListPinsResponse, style: &Style) -> String {
                 held(pin, style).into(),
                 revision(pin.revision).into(),
                 thousands(pin.agents).into(),
-                style.cell(window_tone(pin_state(pin)), &clean(&pin.state)),
+                window_state(pin.pin_state(), style),
                 timestamp(pin.until_ms).into(),
                 or_dash(&pin.owner).into(),
                 style.fit(or_dash(&pin.reason), REASON_WIDTH).into(),
@@ -315,11 +314,12 @@ fn families(families: &[String]) -> String {
     }
 }
 
-fn window_tone(state: WindowState) -> Tone {
+fn window_state(state: WindowState, style: &Style) -> comfy_table::Cell {
     match state {
-        WindowState::Active => Tone::InProgress,
-        WindowState::Ended => Tone::Quiet,
-        WindowState::Scheduled | WindowState::Unspecified => Tone::Good,
+        WindowState::Scheduled => style.cell(Tone::Good, "coming"),
+        WindowState::Active => style.cell(Tone::InProgress, "holds"),
+        WindowState::Ended => style.cell(Tone::Quiet, "over"),
+        WindowState::Unspecified => "-".into(),
     }
 }
 
@@ -413,7 +413,7 @@ mod tests {
             from_ms: 1_788_264_000_000,
             until_ms: 1_788_271_320_000,
             created_by: "alice".into(),
-            state: "holds".into(),
+            freeze_state: WindowState::Active.into(),
             ..Default::default()
         }
     }
@@ -429,7 +429,7 @@ mod tests {
             "freeze sales blocks new waves of web, db from 2026-09-01T12:00:00Z until 2026-09-01T14:02:00Z\n"
         );
         let over = api::Freeze {
-            state: "over".into(),
+            freeze_state: WindowState::Ended.into(),
             ..window()
         };
         assert_eq!(freeze(&over, &Style::default()), "freeze sales has ended\n");
@@ -464,7 +464,7 @@ mod tests {
             owner: "edge".into(),
             reason: "old kernel".into(),
             until_ms: 1_788_271_320_000,
-            state: "holds".into(),
+            pin_state: WindowState::Active.into(),
             agents: 1,
             ..Default::default()
         };

@@ -101,12 +101,12 @@ mod tests {
 
     #[test]
     fn text_cannot_leave_its_code_span_or_block() {
-        let mut object = changed("a", "```\n/merge\r# @all\n");
+        let mut object = changed("a", "1\n```\n/merge\r# @all");
         object.refusals = vec!["``x` <img>\n@all".into()];
         let text = of(vec![object]);
         for expected in [
             "\n- ``` family/a r4: ``x` <img> @all ```\n",
-            "\n````diff\n3 agents of role agent get this diff\n ```\n /merge # @all\n````\n",
+            "\n````diff\n3 agents of role agent get this diff\n+ a: 1\n ```\n /merge # @all\n````\n",
         ] {
             assert!(text.contains(expected), "{expected} in\n{text}");
         }

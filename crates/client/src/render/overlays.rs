@@ -4,6 +4,7 @@ pub mod preview;
 pub mod progress;
 
 use proto::api;
+use proto::enums::words;
 
 use crate::render::governance::tally;
 use crate::render::table::{facts, table};
@@ -90,7 +91,7 @@ fn versions(versions: &[api::RevisionSummary], style: &Style) -> String {
         vec![
             revision(it.number).into(),
             short(&it.hash).into(),
-            style.state_cell(&it.state),
+            style.state_cell(&words(it.revision_state())),
             or_dash(&it.author).into(),
             style.age(it.created_ms).into(),
             tally(it.approvals, &it.given).into(),

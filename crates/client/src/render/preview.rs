@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use proto::api;
 
 use crate::render::applied::findings;
-use crate::render::families::{settings, unified};
+use crate::render::families::{self, settings, unified};
 use crate::render::text::{
     agents_match, clean, grouped, head, indent, lines, plural, prefixed, roles, shell_quote, short,
     thousands,
 };
-use crate::render::{Style, Tone, effects, family, generated, leak_tests, overlays, restart_risks};
+use crate::render::{
+    Style, Tone, effects, family, generated, leak_tests, overlays, plans, restart_risks,
+};
 
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
@@ -47,20 +49,23 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         ("Add-ons", super::addons::of_preview(&preview.addons)),
         ("Effects", effects::list(&effects, style)),
         ("Restart risks", list(&risks)),
-        ("Needs", lines(&preview.needs)),
+        ("Needs", needs(preview)),
         (
             "Findings",
             findings(&other_findings(preview, detailed), style),
         ),
         ("Agents that match two roles", list(&preview.conflicts)),
-        ("Taken from other families", list(&preview.takeovers)),
+        ("Taken from other families", list(&takeovers(preview))),
         ("Tokens to accept", list(&new_tokens(preview))),
         ("Left out", left_out(preview, style)),
         ("Leak tests", test_results(preview, detailed, style)),
     ];
     let details = [
         ("Overlays", family::overlay_versions(&preview.overlays)),
-        ("Collector versions", clean(&preview.versions)),
+        (
+            "Collector versions",
+            family::versions(&preview.version_counts),
+        ),
         ("Order", order(preview, style)),
         ("Schedule", lines(&preview.schedule)),
     ];
@@ -100,7 +105,9 @@ pub fn examples(preview: &api::PreviewResponse) -> impl Iterator<Item = &str> {
 
 /// Whether the operator must confirm the number of agents with `--reach` to start this rollout.
 pub fn needs_reach(preview: &api::PreviewResponse) -> bool {
-    preview.needs_reach || preview.members > preview.reach_limit || !preview.takeovers.is_empty()
+    preview.needs_reach
+        || preview.members > preview.reach_limit
+        || !preview.takeover_counts.is_empty()
 }
 
 /// The command line that starts exactly this preview, with the options in `start`.
@@ -141,6 +148,21 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
 /// Whether it previews a return to the baselines of its revision.
 pub fn is_baseline(preview: &api::PreviewResponse) -> bool {
     preview.request.as_ref().is_some_and(|it| it.baseline)
+}
+
+/// One line for each thing that blocks or delays the start.
+pub fn needs(preview: &api::PreviewResponse) -> String {
+    let line = |it: &api::Requirement| clean(&it.message) + "\n";
+    preview.requirements.iter().map(line).collect()
+}
+
+/// For example, `2 agents from family hosts`.
+pub fn takeovers(preview: &api::PreviewResponse) -> Vec<String> {
+    let line = |it: &api::Takeover| {
+        let agents = plural(it.agents, "agent");
+        format!("{agents} from family {}", clean(&it.family))
+    };
+    preview.takeover_counts.iter().map(line).collect()
 }
 
 /// For example, `2 agents to family hosts`.
@@ -292,8 +314,9 @@ fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
         text += &format!("   {}\n", clean(&role.why));
     }
     for (index, wave) in role.waves.iter().enumerate() {
-        let gate = prefixed("; ", &wave.gate);
-        let size = clean(&wave.size) + &super::plans::scope(wave.spec.as_ref());
+        let spec = wave.spec.clone().unwrap_or_default();
+        let gate = prefixed("; ", &plans::gate(&spec));
+        let size = plans::size(&spec) + &plans::scope(&spec);
         // Avoids "1 agent (1)".
         let size = match size.is_empty() || size == wave.agents.to_string() {
             true => String::new(),
@@ -320,17 +343,13 @@ fn changes(preview: &api::PreviewResponse, detailed: bool, lines: usize, style: 
         let rows = (a.rows, &a.row_examples) == (b.rows, &b.row_examples);
         !detailed
             && rows
-            && (a.unchanged, &a.diff, against(a)) == (b.unchanged, &b.diff, against(b))
+            && (a.unchanged, group_diff(a), against(a)) == (b.unchanged, group_diff(b), against(b))
     };
     let change = |groups: Vec<&api::DiffGroup>| {
         let first = groups[0];
         let all = api::DiffGroup {
             agents: groups.iter().map(|it| it.agents).sum(),
             against: against(first),
-            diff: match detailed {
-                true => first.diff.clone(),
-                false => generated::changes(&first.diff, style),
-            },
             examples: first
                 .examples
                 .iter()
@@ -344,15 +363,29 @@ fn changes(preview: &api::PreviewResponse, detailed: bool, lines: usize, style: 
             &roles(groups.iter().map(|it| it.role.as_str())),
             style,
         );
+        let diff = match detailed {
+            true => group_diff(first),
+            false => generated::changes(&group_diff(first), style),
+        };
         match all.unchanged {
             true => heading,
-            false => heading + &indent(&unified(&head(&all.diff, lines), style), 4),
+            false => heading + &indent(&unified(&head(&diff, lines), style), 4),
         }
     };
     grouped(&preview.groups, same)
         .into_iter()
         .map(change)
         .collect()
+}
+
+/// One line for each change. The text is not sanitised.
+pub fn group_diff(group: &api::DiffGroup) -> String {
+    // Not everything can be seen in what an agent reports.
+    if group.changes.is_empty() {
+        return "? nothing differs that it reports\n".to_owned();
+    }
+    let line = |it| families::change(it) + "\n";
+    group.changes.iter().map(line).collect()
 }
 
 /// The line above a group's diff.
@@ -392,13 +425,26 @@ fn counted(count: u64, noun: &str, examples: &[String]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+    use api::size::Size::{Count, Percent};
+
+    pub fn added(path: &str, value: &str) -> api::ConfigChange {
+        api::ConfigChange {
+            kind: api::ChangeKind::Added.into(),
+            path: path.into(),
+            after: value.into(),
+            ..Default::default()
+        }
+    }
 
     fn example() -> api::PreviewResponse {
-        let wave = |agents, size: &str| api::WavePreview {
+        let wave = |agents, size| api::WavePreview {
             agents,
-            size: size.into(),
+            spec: Some(api::WaveSpec {
+                size: Some(api::Size { size: Some(size) }),
+                ..Default::default()
+            }),
             ..Default::default()
         };
         api::PreviewResponse {
@@ -410,7 +456,11 @@ mod tests {
                 role: "agent".into(),
                 selector: "role = agent".into(),
                 matched: 9_447,
-                waves: vec![wave(1, "1"), wave(94, "1 %"), wave(9_352, "rest")],
+                waves: vec![
+                    wave(1, Count(1)),
+                    wave(94, Percent(1.0)),
+                    wave(9_352, Percent(100.0)),
+                ],
                 why: "web-1 matches because role is agent".into(),
                 ..Default::default()
             }],
@@ -419,7 +469,7 @@ mod tests {
                     role: "agent".into(),
                     agents: 9_412,
                     examples: vec!["web-1".into()],
-                    diff: "-a: 1\n+a: 2\n".into(),
+                    changes: vec![added("a", "2")],
                     against: "r3".into(),
                     ..Default::default()
                 },
@@ -439,7 +489,16 @@ mod tests {
             changed: 9_443,
             owned: 9_400,
             reach_limit: 18_800,
-            versions: "9,440 × 0.151.0, 7 × 0.149.0".into(),
+            version_counts: vec![
+                api::VersionCount {
+                    version: "0.151.0".into(),
+                    agents: 9_440,
+                },
+                api::VersionCount {
+                    version: "".into(),
+                    agents: 7,
+                },
+            ],
             ..Default::default()
         }
     }
@@ -473,7 +532,7 @@ mod tests {
                 ..example().groups.remove(0)
             })),
             findings: Vec::from(names.map(|role| api::Finding {
-                severity: "warning".into(),
+                level: api::Severity::Warning.into(),
                 role: role.into(),
                 path: "a".into(),
                 message: "did you mean `b`?".into(),
@@ -489,8 +548,7 @@ Preview p1 of pii r4 (0123456789ab)
 
 Changes
   28,236 agents of roles agent, cluster, gateway get this diff against pii r3
-      -a: 1
-      +a: 2
+      + a: 2
 
 Findings
   warning roles agent, cluster, gateway a: did you mean `b`?
@@ -514,22 +572,21 @@ Preview p1 of pii r4 (0123456789ab)
 
 Changes
   9,412 agents of role agent get this diff against r3, e.g. web-1
-      -a: 1
-      +a: 2
+      + a: 2
   1 agent of role agent has no config changes
 
 Left out
   3 agents: lack `redactionprocessor`, e.g. db-1
 
 Collector versions
-  9,440 × 0.151.0, 7 × 0.149.0
+  9440 × 0.151.0, 7 unknown
 
 Order
   1. agent: 9,447 agents match `role = agent`
      web-1 matches because role is agent
      wave 1: 1 agent
-     wave 2: 94 agents (1 %)
-     wave 3: 9,352 agents (rest)
+     wave 2: 94 agents (1%)
+     wave 3: 9,352 agents (100%)
 
 Schedule
   1. agent wave 1/1: 1 agent
@@ -543,8 +600,14 @@ Schedule
     fn effects_obstacles_rows_and_groups_are_never_left_out() {
         let mut sites = api::PreviewResponse {
             conflicts: vec!["u1: gateway, agent".into()],
-            takeovers: vec!["12 agents from family web".into()],
-            needs: vec!["1 more approval".into()],
+            takeover_counts: vec![api::Takeover {
+                family: "web".into(),
+                agents: 12,
+            }],
+            requirements: vec![api::Requirement {
+                kind: api::RequirementKind::Approvals.into(),
+                message: "1 more approval".into(),
+            }],
             effects: vec![api::Effect {
                 message: "3 agents would send logs to a new destination".into(),
                 ..Default::default()
@@ -619,7 +682,7 @@ Schedule
     #[test]
     fn long_diff_is_truncated_without_full() {
         let mut long = example();
-        long.groups[0].diff = "+x\n".repeat(100);
+        long.groups[0].changes = vec![added("x", "1"); 100];
         assert!(preview(&long, false, &Style::default()).contains("… 60 more lines"));
         assert!(!preview(&long, true, &Style::default()).contains("more lines"));
     }

@@ -2,8 +2,7 @@
 
 use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, RolloutState, WaveRollout, WaveState};
 
-use crate::compat::{rollout_state, waits};
-use crate::render::beside::commands::commands;
+use crate::render::beside::commands::{commands, waits};
 use crate::render::beside::{delivery, evidence, unconfirmed, window};
 use crate::render::counts::words;
 use crate::render::rollout::{change, error, rollback_scope, state_and_cause};
@@ -22,7 +21,7 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
     }
     lines.extend(notes(before, now, style));
     // Every rollout is planned for a moment. If that lasts, the notes say what it waits for.
-    let is_starting = rollout_state(now) == RolloutState::Planned && waits(now).is_empty();
+    let is_starting = now.rollout_state() == RolloutState::Planned && waits(now).is_empty();
     if !is_starting && before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
         let state = format!(
             "{} {} {}",
@@ -30,9 +29,9 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
             change(now),
             state_and_cause(now)
         );
-        let is_verdict = now.ended_ms != 0 || rollout_state(now) == RolloutState::Halted;
+        let is_verdict = now.ended_ms != 0 || now.rollout_state() == RolloutState::Halted;
         if is_verdict {
-            if rollout_state(now) != RolloutState::Completed {
+            if now.rollout_state() != RolloutState::Completed {
                 lines.extend(evidence::errors_of_failure(now, style));
             }
             lines.extend(super::restart_risks::of_rollout(now, style.wide));
@@ -112,7 +111,7 @@ fn figures(role: &str, wave: &WaveRollout) -> String {
     format!(
         "{} wave {number} {}{soak}, {agents}: {}",
         clean(role),
-        clean(&wave.state),
+        super::rollout::wave_state(wave),
         words(&counts, &Style::default()),
     )
 }
@@ -208,7 +207,6 @@ mod tests {
     fn a_wave_is_printed_once_when_it_ends_and_reported_until_then() {
         let mut soaking = running();
         let wave = &mut soaking.roles[0].waves[1];
-        wave.state = "soaking".into();
         wave.set_wave_state(WaveState::Soaking);
         wave.soak_ms = 600_000;
         assert!(lines(Some(&running()), &soaking, &Style::default()).is_empty());
@@ -227,7 +225,10 @@ mod tests {
     #[test]
     fn change_is_said_alone() {
         let halted = Rollout {
-            cause: "2 failures in wave 2".into(),
+            causes: vec![proto::api::Reason {
+                message: "2 failures in wave 2".into(),
+                ..Default::default()
+            }],
             ..in_state(RolloutState::Halted)
         };
         assert_eq!(
@@ -247,7 +248,7 @@ mod tests {
         assert_eq!(told[1], "pii r3 → r4 awaiting approval");
         assert!(told[0].ends_with("muster approve pii --revision 4 --plan careful"));
         let ended = Rollout {
-            state: "completed".into(),
+            rollout_state: RolloutState::Completed.into(),
             ended_ms: 120_000,
             window: Some(proto::api::Window {
                 p50_ms: 1_000,

@@ -1,12 +1,13 @@
 //! `rollout list` and `rollout get`.
 
 use comfy_table::Cell;
-use proto::api::{ErrorGroup, ListRolloutsResponse, Rollout};
+use proto::api::{ErrorGroup, ListRolloutsResponse, Reason, Rollout, WaveRollout, WaveState};
+use proto::enums::words;
 
 use crate::render::beside::evidence;
 use crate::render::counts::{Kind, sum};
 use crate::render::table::table;
-use crate::render::text::{clean, cut, or_dash, plural, revision, thousands};
+use crate::render::text::{clean, cut, or_dash, plural, prefixed, revision, thousands};
 use crate::render::{Style, Tone};
 
 /// The table of `rollout list`.
@@ -37,7 +38,7 @@ pub fn list(answer: &ListRolloutsResponse, style: &Style) -> String {
                 clean(&rollout.family).into(),
                 change(rollout).into(),
                 or_dash(&rollout.plan).into(),
-                style.state_cell(&rollout.state),
+                style.state_cell(&words(rollout.rollout_state())),
                 thousands(counts.members).into(),
                 thousands(counts.converged + counts.unchanged).into(),
                 thousands(sum(&counts, Kind::Failed).max(rollout.failed)).into(),
@@ -104,16 +105,27 @@ pub fn examples(rollout: &Rollout) -> impl Iterator<Item = &str> {
         .chain((rollout.remaining.iter()).flat_map(|it| it.examples.iter().map(String::as_str)))
 }
 
+pub fn wave_state(wave: &WaveRollout) -> String {
+    match wave.wave_state() {
+        WaveState::RollingBack => "going back".to_owned(),
+        WaveState::RollbackHalted => "halted on its way back".to_owned(),
+        state => words(state),
+    }
+}
+
+/// Why the rollout entered its state. Empty if it has no cause.
+pub fn cause(rollout: &Rollout) -> String {
+    clean(&Vec::from_iter(rollout.causes.iter().map(Reason::sentence)).join(". "))
+}
+
 /// `halted. agent wave 1: 1 agent rejected the new config`
 pub fn state_and_cause(rollout: &Rollout) -> String {
-    let separator = if rollout.cause.is_empty() { "" } else { ". " };
-    clean(&format!("{}{separator}{}", rollout.state, rollout.cause))
+    words(rollout.rollout_state()) + &prefixed(". ", &cause(rollout))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compat::waits;
     use crate::render::frame::detail;
     use crate::render::frame::tests::running;
 
@@ -175,15 +187,6 @@ r1   pii      r4         careful   running     1,000          50        1   4m  
             ..running()
         };
         assert_eq!(examples(&rollout).collect::<Vec<_>>(), ["web-7", "u7"]);
-    }
-
-    #[test]
-    fn an_older_server_is_understood_by_its_text() {
-        let old = Rollout {
-            waiting: vec!["a person: resume".into()],
-            ..Rollout::default()
-        };
-        assert_eq!(waits(&old)[0].sentence(), "waits for a person: resume");
     }
 
     #[test]

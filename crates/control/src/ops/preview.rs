@@ -58,7 +58,6 @@ pub(super) fn described(
         } else {
             schedule_lines(&preview.rollout)
         },
-        needs: requirements.iter().map(|it| it.message.clone()).collect(),
         requirements,
         needs_reach: check_reach(&reach(preview, preview.shown.members), None).is_err(),
         ..preview.shown.clone()

@@ -472,7 +472,6 @@ impl<'a> RoleChanges<'a> {
             api::DiffGroup {
                 role: role.to_owned(),
                 digest: digest.to_hex(),
-                diff: text(&changes, group.reported),
                 unchanged: group.unchanged || changes.is_empty() && !group.reported,
                 changes: changes.iter().map(typed::change).collect(),
                 against: group.against,

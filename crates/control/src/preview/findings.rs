@@ -34,7 +34,6 @@ impl Inputs<'_> {
         };
         let members: Vec<BTreeSet<Uid>> = self.candidates.iter().map(uids).collect();
         let versions = drift::versions(cx, &members);
-        shown.versions = versions.to_string();
         shown.version_counts = typed::versions(&versions);
 
         let (findings, own_metrics) = (&mut shown.findings, new.telemetry.as_deref());

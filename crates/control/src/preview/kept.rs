@@ -37,7 +37,6 @@ pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
     if shown.encoded_len() > SHOWN_BYTES_MAX {
         shown.truncated = true;
         for group in &mut shown.groups {
-            group.diff.clear();
             group.changes.clear();
         }
         for family in shown.overlay.iter_mut().flat_map(|it| &mut it.families) {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use fleet::membership::reach_limit;
 use fleet::rollout::{PlanSpec, expected_duration_ms};
-use manifest::size_text;
 use partition::Candidate;
 use partition::client::agents::GetRow;
 use partition::control::metrics_interval_ms;
@@ -136,11 +135,9 @@ fn planned_wave(plan: &PlanSpec, index: usize, first: bool) -> api::WavePreview 
     let explicit = plan.waves.get(index);
     if let Some(wave) = explicit.or(plan.waves.last()) {
         let mut spec = typed::wave(wave, first);
-        match explicit {
-            Some(_) => shown.size = size_text(wave.size),
-            None => (spec.size, spec.selector, spec.zone) = Default::default(),
+        if explicit.is_none() {
+            (spec.size, spec.selector, spec.zone) = Default::default();
         }
-        shown.gate = fleet::reasons::describe_gate(wave, first);
         shown.spec = Some(spec);
     }
     shown

@@ -31,9 +31,6 @@ impl Inputs<'_> {
     ) {
         for (family, count) in takeovers {
             let agents = plural(*count, "agent");
-            shown
-                .takeovers
-                .push(format!("{agents} from family {family}"));
             shown.takeover_counts.push(api::Takeover {
                 family: family.clone(),
                 agents: *count,

@@ -90,6 +90,9 @@ pub fn summed(errors: &[String]) -> String {
     }
 }
 
+const STORED_ERROR: &str = "error";
+const STORED_WARNING: &str = "warning";
+
 /// What the checks of a revision found when they last ran.
 pub fn found(revision: &store::Revision) -> Vec<Finding> {
     let shown = |stored: &store::Finding| Finding {
@@ -102,7 +105,10 @@ pub fn found(revision: &store::Revision) -> Vec<Finding> {
         ..manifest::checks::finding(
             FindingKind::Unspecified,
             &stored.role,
-            &stored.severity,
+            match stored.severity.as_str() {
+                STORED_ERROR => proto::api::Severity::Error,
+                _ => proto::api::Severity::Warning,
+            },
             stored.message.clone(),
         )
     };
@@ -136,7 +142,10 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
     let stored = errors_first.iter().map(|finding| store::Finding {
         kind: finding.kind,
         note: finding.note,
-        severity: finding.severity.clone(),
+        severity: match is_error(finding) {
+            true => STORED_ERROR.to_owned(),
+            false => STORED_WARNING.to_owned(),
+        },
         path: finding.path.clone(),
         message: finding.message.clone(),
         role: finding.role.clone(),

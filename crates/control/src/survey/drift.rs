@@ -85,7 +85,6 @@ pub fn of_family(cx: &Context, family: &str, tallies: &[Tally]) -> FamilyDrift {
         tallies.iter().filter(has_it).map(|it| it.agents).sum()
     };
     let kinds = DriftKind::ALL.into_iter().map(|kind| api::DriftCount {
-        kind: kind.name().to_owned(),
         drift_kind: crate::typed::drift_kind(kind).into(),
         agents: count(kind),
     });

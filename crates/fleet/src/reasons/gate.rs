@@ -1,38 +1,9 @@
-//! Describes a gate, and the metrics that its checks rest on.
+//! Describes the metrics that a gate's checks rest on.
 
-use super::{clause, count, time};
+use super::count;
 use crate::evidence::{Example, Mean, Report, Symptom, Tally};
-use crate::rollout::WaveSpec;
 use crate::usage::episodes::{Episode, Fault};
-use crate::waves::Size;
 use primitives::wording::plural;
-
-/// When a wave passes and when it stops. The default failure limit depends on whether it is the `first`.
-pub fn describe_gate(wave: &WaveSpec, first: bool) -> String {
-    let percent = |milli: u32| f64::from(milli) / 1000.0;
-    let limit = match wave.gate.failure_limit(first) {
-        Size::Count(1) => "at the first failure".to_owned(),
-        Size::Count(limit) => format!("at {limit} failures"),
-        Size::Percent(limit) => format!("when {}% fail", percent(limit)),
-    };
-    let (success, soak) = (percent(wave.gate.success), time(&wave.soak_ms));
-    let soak = clause(&wave.soak_ms, format!(" for {soak}"));
-    let mut text = format!("Passes once {success}% have run the new config{soak}; stops {limit}");
-    for spec in wave
-        .gate
-        .checks
-        .iter()
-        .filter(|spec| spec.check.uses_findings())
-    {
-        let rule = if spec.observe {
-            "is not enforced"
-        } else {
-            "must pass"
-        };
-        text += &format!(". Check {} {rule}", spec.check);
-    }
-    text
-}
 
 /// The sampled agents by result. Without `expects_samples`, the revision turns telemetry off.
 pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {

@@ -19,7 +19,6 @@ pub use cause::Cause;
 pub use condition::{AgentCondition, DeliveryFilter};
 pub(crate) use difference::describe_finding;
 pub use difference::{describe_change, describe_unchanged};
-pub use gate::describe_gate;
 pub(crate) use gate::{
     describe_blindness, describe_control_group, describe_loss, describe_regression,
     describe_samples, describe_senders,

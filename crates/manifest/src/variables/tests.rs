@@ -243,7 +243,7 @@ fn a_policy_can_refuse_a_row_whose_destination_is_unknown() {
         );
         assert!(
             found.len() == 1
-                && found[0].severity == severity
+                && proto::enums::words(found[0].level()) == severity
                 && found[0].message.contains("row `b`"),
             "{found:?}"
         );

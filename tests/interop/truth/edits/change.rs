@@ -4,6 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use super::deployment::{Deployment, Layout, RECORD_BYTES, TRAFFIC};
@@ -91,7 +92,7 @@ impl Deployment {
     pub fn until(&self, id: &str, state: &str) -> Value {
         eventually_blocking(ROLLOUT, state, || {
             let rollout = operator::rollout(&self.site, id);
-            holds(rollout["state"] == state, rollout.to_string()).map(|()| rollout)
+            holds(rollout.state_name() == state, rollout.to_string()).map(|()| rollout)
         })
     }
 
@@ -100,7 +101,7 @@ impl Deployment {
         let rollout = operator::rollout(&self.site, id);
         let from = self.judged_until;
         let ended = self.ledger.now();
-        let completed = rollout["state"] == "completed";
+        let completed = rollout.state_name() == "completed";
         let preview = operator::call(
             &self.site,
             "FamilyService/GetPreview",
@@ -159,19 +160,23 @@ impl Deployment {
             }
             let rollout = operator::rollout(&self.site, id);
             said.note_progress(&rollout);
-            match rollout["state"].as_str().unwrap() {
+            match rollout.state_name().as_str() {
                 "completed" | "rolled back" => return Ok(()),
                 "halted" | "paused" => operator::roll_back(&self.site, id),
                 _ => {}
             }
-            Err(format!("{} {}", rollout["state"], rollout["waiting"]))
+            Err(format!(
+                "{} {}",
+                rollout.state_name(),
+                rollout["waitingReasons"]
+            ))
         });
         self.backends[0].set(None);
         said.waited
     }
 
     fn warnings(&self, id: &str, preview: &Value, rollout: &Value) -> Vec<String> {
-        let certificate = match rollout["state"] == "completed" {
+        let certificate = match rollout.state_name() == "completed" {
             true => self.site.cli.json(&["rollout", "certificate", id]),
             false => Value::Null,
         };

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use system_tests::cli::Cli;
 use system_tests::manifest::plan;
 use system_tests::server::{Server, free_address};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 use tokio::runtime::Runtime;
 
@@ -194,7 +195,7 @@ service: {{telemetry: {OWN_READER}, pipelines: {{logs: {{receivers: [otlp], expo
     pub fn ends(&self, state: &str) -> Value {
         eventually_blocking(2 * ROLLOUT, state, || {
             let rollout = self.cli.json(&["rollout", "get", FAMILY]);
-            holds(rollout["state"] == state, &rollout).map(|()| rollout)
+            holds(rollout.state_name() == state, &rollout).map(|()| rollout)
         })
     }
 
@@ -239,7 +240,7 @@ service: {{telemetry: {OWN_READER}, pipelines: {{logs: {{receivers: [otlp], expo
                 let is_true = shown["agent"]["version"] == version
                     && components.contains("tail_sampling") == (version == NEWEST)
                     && components.contains("redaction") == (version == COLLECTOR);
-                holds(is_true && shown["agent"]["state"] == "converged", shown)
+                holds(is_true && shown["agent"].state_name() == "converged", shown)
             });
             flows(&self.cli, &agent.name);
         }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use serde_json::Value;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
 use super::hosts::{Hosts, NEWEST, binary};
@@ -25,7 +26,7 @@ fn until_canary_converges(hosts: &Hosts) {
     eventually_blocking(ROLLOUT, "the canary's soak", || {
         let agent = hosts.cli.json(&["agents", "get", "canary"])["agent"].take();
         holds(
-            agent["version"] == NEWEST && agent["state"] == "converged",
+            agent["version"] == NEWEST && agent.state_name() == "converged",
             agent,
         )
     });

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use system_tests::cli::{Cli, Output};
 use system_tests::server::free_address;
+use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 use tokio::runtime::{Builder, Runtime};
 
@@ -161,9 +162,9 @@ impl Company {
         let rollout = eventually_blocking(7 * ARRIVAL, "the rollout to stop", || {
             let rollout = operator::rollout(&self.site, id);
             let ends = ["completed", "halted", "paused", "rolled back"];
-            holds(ends.iter().any(|it| rollout["state"] == *it), &rollout).map(|()| rollout)
+            holds(ends.iter().any(|it| rollout.state_name() == *it), &rollout).map(|()| rollout)
         });
-        assert_eq!(rollout["state"], state, "{rollout:#}");
+        assert_eq!(rollout.state_name(), state, "{rollout:#}");
         self.log(&format!("the rollout of {} is {state}", rollout["family"]));
         rollout
     }

@@ -88,7 +88,9 @@ async fn a_second_token_neither_reviews_nor_passes_its_issuers_rollout() {
     site.apply(&ann, &plan("manual", &[manual], ""));
     site.apply(&ann, &manifest("other", 20, "role = other", "one"));
     ok(&ann, "rollout start other --plan manual --yes");
-    others[0].until(&ann, "state", "converged").await;
+    others[0]
+        .until(&ann, "agent_state", "AGENT_STATE_CONVERGED")
+        .await;
     assert_refused(&second, "rollout pass other", "goes back to ann");
     assert_refused(
         &second,

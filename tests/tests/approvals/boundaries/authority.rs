@@ -78,7 +78,10 @@ async fn a_family_that_appears_during_an_overlays_rollout_waits_for_its_approval
 
     ok(editor, "rollout resume overlay/x");
     let is_last = |it: &Value| {
-        waits("it requires 1 approval")(it) && it["waiting"].to_string().contains("1 of 2 families")
+        waits("it requires 1 approval")(it)
+            && it["waiting_reasons"]
+                .to_string()
+                .contains("1 of 2 families")
     };
     let waiting = rollout_until(editor, "overlay/x", &mut hosts, is_last).await;
     assert_eq!(
@@ -109,7 +112,9 @@ async fn a_freeze_refuses_a_label_that_chooses_another_row() {
     ok(admin, "freeze end night");
     ok(team, "agents label a site=b");
     rollout_until(admin, "web", &mut hosts, |_| true).await;
-    hosts[0].until(admin, "state", "converged").await;
+    hosts[0]
+        .until(admin, "agent_state", "AGENT_STATE_CONVERGED")
+        .await;
     assert_eq!(hosts[0].offers, 2);
 }
 

@@ -1,6 +1,7 @@
 //! A revision becomes stable only on evidence, its failures are remembered, and going back always works.
 
 use system_tests::raw::{STARTED_NANOS, healthy};
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -19,7 +20,7 @@ async fn second_revision(site: &Site) -> [Host; 2] {
 }
 
 fn waits_for(rollout: &Value, text: &str) -> bool {
-    rollout["waiting"].to_string().contains(text)
+    rollout["waiting_reasons"].to_string().contains(text)
 }
 
 fn caveats(site: &Site) -> String {
@@ -44,7 +45,7 @@ async fn a_retried_start_runs_the_failed_check_again_and_certifies_the_failure()
         ok(&ci, "rollout start logs --plan manual --yes");
         rollout_until(admin, "logs", &mut hosts, asks).await;
         ok(&sre, "rollout fail logs --reason errors");
-        rollout_until(admin, "logs", &mut hosts, |it| it["state"] == "halted").await;
+        rollout_until(admin, "logs", &mut hosts, |it| it.state_name() == "halted").await;
 
         ok(
             &ci,
@@ -92,7 +93,7 @@ async fn a_canary_that_is_killed_once_fails_its_wave() {
         message.health = Some(health);
         http.ask(&message).await;
     }
-    let halted = rollout_until(admin, "logs", &mut [], |it| it["state"] == "halted").await;
+    let halted = rollout_until(admin, "logs", &mut [], |it| it.state_name() == "halted").await;
     assert_eq!(
         halted["cause"],
         "main wave 1: 1 agent crashed with the new config"
@@ -104,11 +105,14 @@ async fn a_canary_that_is_killed_once_fails_its_wave() {
         "rollout start logs --plan now --yes --supersede restart",
     );
     let is_halted = |it: &Value| {
-        it["supersedes"] == halted["id"] && it["state"] != "running" && it["state"] != "planned"
+        it["supersedes"] == halted["id"]
+            && it.state_name() != "running"
+            && it.state_name() != "planned"
     };
     let again = rollout_until(admin, "logs", &mut [], is_halted).await;
     assert_ne!(
-        again["state"], "completed",
+        again.state_name(),
+        "completed",
         "a supersede does not forget the crash"
     );
 }
@@ -152,7 +156,10 @@ async fn a_rollback_names_an_agent_that_keeps_the_revision_and_fails() {
     let canary = hosts.iter().position(|it| it.offers == 2).unwrap();
     hosts[canary].rejects = Some("no".into());
     ok(admin, "rollout rollback logs");
-    let ended = rollout_until(admin, "logs", &mut hosts, |it| it["state"] == "rolled back").await;
+    let ended = rollout_until(admin, "logs", &mut hosts, |it| {
+        it.state_name() == "rolled back"
+    })
+    .await;
     assert_eq!(
         ended["remaining"]["examples"][0],
         hosts[canary].script.uid()

@@ -1,5 +1,7 @@
 //! Labels, overrides and takeovers do not get around approvals or a freeze.
 
+use system_tests::states::StateName;
+
 use super::*;
 
 const LEFT_OUT: &str = "would leave it out of the rollouts of family sec";
@@ -64,7 +66,7 @@ async fn a_team_does_not_keep_an_agent_from_an_approved_takeover() {
     ok(&editor, "rollout start sec --plan now --reach 1 --yes");
     eventually(SOON, "the member list", async || {
         let seen = json(&editor, "rollout get sec");
-        holds(seen["state"] == "running", seen)
+        holds(seen.state_name() == "running", seen)
     })
     .await;
     assert_refused(&team, "agents owner a --keep", "is taking it over");
@@ -84,13 +86,20 @@ async fn an_agent_that_its_family_no_longer_selects_drifts_with_the_next_revisio
         .script
         .attributes
         .insert("role".into(), "lab".into());
-    hosts[0].until(admin, "state", "converged").await;
+    hosts[0]
+        .until(admin, "agent_state", "AGENT_STATE_CONVERGED")
+        .await;
     site.apply(admin, &manifest("base", 10, "role = raw", "two"));
     roll_out(admin, "base", &mut hosts).await;
-    hosts[0].until(admin, "state", "drifted").await;
+    hosts[0]
+        .until(admin, "agent_state", "AGENT_STATE_DRIFTED")
+        .await;
     let listed = json(admin, "agents list --state drifted");
     assert_eq!(listed["agents"].as_array().unwrap().len(), 1, "{listed}");
-    assert_eq!(listed["agents"][0]["drift"][0], "assignment", "{listed}");
+    assert_eq!(
+        listed["agents"][0]["drift_kinds"][0], "DRIFT_KIND_ASSIGNMENT",
+        "{listed}"
+    );
     assert_eq!(hosts[0].offers, 1);
 }
 

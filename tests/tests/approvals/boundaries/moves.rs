@@ -2,6 +2,7 @@
 
 use system_tests::by_hand::{ByHand, node};
 use system_tests::server::{binary, free_address};
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -57,8 +58,12 @@ async fn a_moved_agent_is_counted_once_and_keeps_its_family_labels_and_stop_orde
         "agents stop stopped stranded --reason maintenance --yes",
     );
     let [mut stopped, mut labelled, mut stranded] = hosts;
-    stopped.until(&cli, "state", "stopped").await;
-    stranded.until(&cli, "state", "stopped").await;
+    stopped
+        .until(&cli, "agent_state", "AGENT_STATE_STOPPED")
+        .await;
+    stranded
+        .until(&cli, "agent_state", "AGENT_STATE_STOPPED")
+        .await;
 
     for (host, family, state) in [
         (&mut stopped, "raw", "stopped"),
@@ -76,21 +81,27 @@ async fn a_moved_agent_is_counted_once_and_keeps_its_family_labels_and_stop_orde
                 .unwrap();
             let is_moved = agent["labels"]["muster.region"] == "eu"
                 && agent["family"] == family
-                && agent["state"] == state;
+                && agent.state_name() == state;
             holds(listed.len() == 3 && is_moved, listed)
         })
         .await;
         assert_eq!(host.offers, offers);
     }
     ok(&cli, "agents start stopped");
-    stopped.until(&cli, "state", "converged").await;
+    stopped
+        .until(&cli, "agent_state", "AGENT_STATE_CONVERGED")
+        .await;
 
     // Its order is in a region that is down. The records are merged when that returns.
     cluster.kill(&node(2));
     stranded.opamp = eu;
-    stranded.until(&cli, "state", "stopped").await;
+    stranded
+        .until(&cli, "agent_state", "AGENT_STATE_STOPPED")
+        .await;
     cluster.again(&node(2), &binary());
     stranded.until(&cli, "family", "raw").await;
-    stranded.until(&cli, "state", "stopped").await;
+    stranded
+        .until(&cli, "agent_state", "AGENT_STATE_STOPPED")
+        .await;
     assert_eq!(stranded.offers, 2);
 }

@@ -103,7 +103,9 @@ async fn a_namesake_with_another_host_id_takes_no_pin() {
     let site = Site::start();
     let [mut pinned, mut namesake] = namesakes(&site, "two").await;
     namesake.until(&site.admin, "revision", 2).await;
-    pinned.until(&site.admin, "state", "pinned").await;
+    pinned
+        .until(&site.admin, "agent_state", "AGENT_STATE_PINNED")
+        .await;
     assert_eq!(pinned.offers, 1);
     assert_eq!(pins(&site.admin)[0]["agent"], pinned.script.uid());
 }
@@ -112,7 +114,9 @@ async fn a_namesake_with_another_host_id_takes_no_pin() {
 async fn a_predecessor_that_returns_has_its_pin_before_any_offer() {
     let site = Site::start();
     let [mut pinned, mut namesake] = namesakes(&site, "one").await;
-    namesake.until(&site.admin, "state", "pinned").await;
+    namesake
+        .until(&site.admin, "agent_state", "AGENT_STATE_PINNED")
+        .await;
     assert_eq!(pins(&site.admin)[0]["agent"], namesake.script.uid());
     eventually(SOON, "the pin to return", async || {
         pinned.check_in().await;
@@ -122,6 +126,8 @@ async fn a_predecessor_that_returns_has_its_pin_before_any_offer() {
     })
     .await;
     namesake.until(&site.admin, "revision", 2).await;
-    pinned.until(&site.admin, "state", "pinned").await;
+    pinned
+        .until(&site.admin, "agent_state", "AGENT_STATE_PINNED")
+        .await;
     assert_eq!(pinned.offers, 1);
 }

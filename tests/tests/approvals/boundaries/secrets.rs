@@ -1,6 +1,7 @@
 //! Secrets reach neither a viewer nor another team.
 
 use system_tests::raw::effective;
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -32,7 +33,7 @@ async fn an_error_that_quotes_a_secret_variable_is_masked_before_it_is_stored() 
         r#"Post "https://logs.example/v1/{token}": no such host"#
     ));
     ok(admin, "rollout start web --plan holds --yes");
-    rollout_until(admin, "web", &mut hosts, |it| it["state"] == "halted").await;
+    rollout_until(admin, "web", &mut hosts, |it| it.state_name() == "halted").await;
     let mut report = hosts[0].script.bare();
     report.effective_config = Some(effective(&config(&token)));
     let mut http = Http::connect_with_token(hosts[0].opamp, &hosts[0].token).await;

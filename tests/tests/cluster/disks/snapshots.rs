@@ -3,6 +3,7 @@
 use system_tests::by_hand::node;
 use system_tests::crowd::PATIENCE;
 use system_tests::server::binary;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 use super::{Disks, NODES, Under};
@@ -92,7 +93,7 @@ async fn a_node_that_is_killed_in_any_step_of_a_snapshot_takes_it_again() {
         scene.cluster.again(&node(behind), &binary());
         scene.comes_back(behind).await;
         let open = scene.crowd.api.rollout(&id).await;
-        assert_eq!(open.state, "running", "{step}: {}", open.cause);
+        assert_eq!(open.state_name(), "running", "{step}: {}", open.cause);
     }
     assert_eq!(scene.crowd.fleet.record().repeated_offers(), []);
     let newest = scene.crowd.api.delivery_hash("edge", "agent").await;

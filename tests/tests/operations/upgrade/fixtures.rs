@@ -5,6 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use system_tests::cli::Cli;
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -79,7 +80,12 @@ fn unpack(commit: &str) -> (Server, tempfile::TempDir) {
 fn assert_whole(cli: &Cli, lists: &Path) {
     for (noun, key, fields) in LISTS {
         let items = |list: Value| -> Vec<Vec<Value>> {
-            let fields = |item: &Value| fields.iter().map(|field| item[field].clone()).collect();
+            // The oldest recordings have a rollout's state only as text.
+            let value = |item: &Value, field: &str| match &item[field] {
+                Value::Null if field == "state" => Value::from(item.state_name()),
+                value => value.clone(),
+            };
+            let fields = |item: &Value| fields.iter().map(|field| value(item, field)).collect();
             list[key].as_array().unwrap().iter().map(fields).collect()
         };
         let mut recorded = items(recorded(lists, noun));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use muster_loadtest::{Fleet, FleetConfig};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -313,7 +314,7 @@ async fn a_revision_that_sends_its_counts_elsewhere_does_not_pass() {
         )
         .await;
         // The flow check hears nothing either, so it soon asks.
-        let state = json(&scene, "rollout get web")["state"].take();
+        let state = json(&scene, "rollout get web").state_name();
         assert!(state == "running" || state == "paused", "{state}");
     }
     until(&scene, "leaks -o wide", "no counts").await;

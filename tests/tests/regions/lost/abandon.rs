@@ -2,6 +2,7 @@
 
 use muster_loadtest::script::Script;
 use system_tests::raw::{self, Http};
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -87,7 +88,7 @@ async fn abandon(nodes_each: u64, lost: &[u64]) {
     assert!(fleets[2].agent(1).state().applied(&second));
     let caveat = &cli.json(&["rollout", "certificate", &open])["statement"]["caveats"][0];
     assert_eq!(caveat["kind"], "missing region", "{caveat}");
-    assert_eq!(regions.api.rollout(&untested).await.state, "halted");
+    assert_eq!(regions.api.rollout(&untested).await.state_name(), "halted");
     cli.ok(&["audit", "verify", "--exports", &export]);
     let events = regions.api.audit("region/ap").await;
     assert_eq!(

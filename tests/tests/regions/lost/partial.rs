@@ -4,6 +4,7 @@ use proto::api::{AuditEntry, ListAuditRequest};
 use serde_json::Value;
 use system_tests::raw::{Http, Script};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 
 use super::*;
 
@@ -92,7 +93,10 @@ async fn audit_and_backup_cover_the_readable_groups_and_name_the_others() {
     restored.cli().ok(&["rollout", "rollback", &open]);
     eventually(PATIENCE, "the rollback to end", async || {
         let rollout = api.rollout(&open).await;
-        holds(rollout.state == "rolled back", rollout.waiting)
+        holds(
+            rollout.state_name() == "rolled back",
+            rollout.waiting_reasons,
+        )
     })
     .await;
 }

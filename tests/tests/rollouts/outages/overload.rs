@@ -9,6 +9,7 @@ use system_tests::api::Api;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::process::{Signal, signal};
 use system_tests::server::Server;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 const AGENTS: usize = 4_000;
@@ -77,9 +78,12 @@ async fn slow_twice_the_check_ins_for_five_minutes_lose_no_agent_and_halt_no_rol
 
     eventually(8 * SOON, "the rollout to complete", async || {
         let rollout = api.rollout(&id).await;
-        let state = rollout.state.as_str();
+        let state = &*rollout.state_name();
         assert!(["running", "completed"].contains(&state), "{rollout:#?}");
-        holds(state == "completed", (rollout.total, rollout.waiting))
+        holds(
+            state == "completed",
+            (rollout.total, rollout.waiting_reasons),
+        )
     })
     .await;
     for uid in fleet.uids() {

@@ -10,6 +10,7 @@ use system_tests::manifest::{config, family, plan, role};
 use system_tests::network::in_own_network;
 use system_tests::regions::Regions;
 use system_tests::scene::{BROKEN, rejects};
+use system_tests::states::StateName;
 use system_tests::wait::{eventually, holds};
 
 const EU: usize = 0;
@@ -56,9 +57,9 @@ impl World {
             let rollout = self.regions.api(US).try_rollout(id).await;
             let rollout = rollout.map_err(|status| status.to_string())?;
             let seen = (
-                &rollout.state,
+                &rollout.state_name(),
                 &rollout.cause,
-                &rollout.waiting,
+                &rollout.waiting_reasons,
                 rollout.total,
             );
             holds(reached(&rollout), seen).map(|()| rollout)
@@ -67,7 +68,7 @@ impl World {
     }
 
     async fn reaches(&self, id: &str, state: &str) -> Rollout {
-        self.until(id, state, |it| it.state == state).await
+        self.until(id, state, |it| it.state_name() == state).await
     }
 }
 

@@ -4,6 +4,7 @@ use proto::opamp::RemoteConfigStatuses;
 use system_tests::api::Api;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::{effective, offer};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 use super::*;
@@ -39,7 +40,7 @@ async fn activate(
             http.ask(&applied).await;
         }
         let rollout = api.rollout(name).await;
-        holds(rollout.state == "completed", rollout)
+        holds(rollout.state_name() == "completed", rollout)
     })
     .await;
     agent

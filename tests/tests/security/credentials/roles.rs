@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use proto::opamp::RemoteConfigStatuses;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::offer;
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
 use super::*;
@@ -67,7 +68,7 @@ async fn roll_out(cli: &Cli, options: &str, mut member: Option<&mut Host>) {
             member.is_offered().await;
         }
         let seen = cli.json(&["rollout", "get", id]);
-        holds(seen["state"] == "completed", seen)
+        holds(seen.state_name() == "completed", seen)
     })
     .await;
 }

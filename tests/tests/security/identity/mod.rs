@@ -13,6 +13,7 @@ use system_tests::by_hand::{ByHand, node};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::{Http, Script, offer};
 use system_tests::server::{Server, binary, free_address};
+use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, eventually_blocking, holds};
 
 /// One caller of the JSON API.
@@ -173,7 +174,7 @@ impl Team {
                 http.ask(&applied).await;
             }
             let seen = admin.ok("RolloutService/GetRollout", &json!({"id": rollout}));
-            holds(seen["state"] == "completed", seen)
+            holds(seen.state_name() == "completed", seen)
         })
         .await;
         let now = std::time::UNIX_EPOCH.elapsed().unwrap();

@@ -5,7 +5,6 @@ use std::time::Duration;
 use proto::api::{self, apply_response::Result as Applied};
 use tokio::time::Instant;
 
-use crate::compat::rollout_state;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families};
 use crate::operator::rollout::{self, Until};
@@ -100,7 +99,7 @@ async fn of_team(due: &[&Applied], client: &Client) -> Result<Vec<api::SyncDetai
             Err(failure) if failure.code() == Code::NotFound => continue,
             newest => newest?,
         };
-        let is_completed = rollout_state(&newest) == api::RolloutState::Completed;
+        let is_completed = newest.rollout_state() == api::RolloutState::Completed;
         if !is_completed && newest.parent.is_empty() && newest.to >= result.revision {
             behind.push(api::SyncDetail {
                 family: newest.family,

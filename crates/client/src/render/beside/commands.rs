@@ -2,8 +2,6 @@
 
 use proto::api::{FamilyStatus, MemberStatus, Reason, ReasonKind as Kind, Rollout, RolloutState};
 
-use crate::compat::rollout_state;
-use crate::compat::waits;
 use crate::render::governance::with_plan;
 use crate::render::text::{clean, shell_quote};
 
@@ -14,7 +12,7 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
         ..Reason::default()
     };
     // The state is known before the controller has found out what the rollout waits for.
-    let by_state = match rollout_state(rollout) {
+    let by_state = match rollout.rollout_state() {
         RolloutState::AwaitingApproval => vec![kind(Kind::Approvals)],
         RolloutState::Paused if asks(rollout) => vec![kind(Kind::Difference)],
         RolloutState::Paused | RolloutState::Halted => {
@@ -42,7 +40,7 @@ pub fn asks(rollout: &Rollout) -> bool {
     match rollout.overlay {
         Some(_) => has(&waits(rollout), Kind::Difference),
         None => {
-            rollout_state(rollout) == RolloutState::Paused
+            rollout.rollout_state() == RolloutState::Paused
                 && has(&rollout.causes, Kind::Unexplained)
         }
     }
@@ -53,7 +51,7 @@ fn for_overlay(rollout: &Rollout) -> Option<String> {
     let (id, overlay) = (&rollout.id, rollout.overlay.as_ref()?);
     let mut families = overlay.families.iter();
     let busy = families.find(|it| it.status() == FamilyStatus::Busy);
-    match (rollout_state(rollout), busy) {
+    match (rollout.rollout_state(), busy) {
         (RolloutState::Running, Some(busy)) => Some(format!(
             "to go on without {0}: muster rollout skip {id} {0} --reason TEXT",
             busy.family
@@ -67,7 +65,7 @@ fn for_overlay(rollout: &Rollout) -> Option<String> {
 
 /// `regions` are separated by commas.
 fn without_regions(rollout: &Rollout, regions: &str) -> String {
-    let is_rollback = rollout_state(rollout) == RolloutState::RollingBack;
+    let is_rollback = rollout.rollout_state() == RolloutState::RollingBack;
     let verb = if is_rollback { "rollback" } else { "resume" };
     let regions: Vec<_> = regions.split(',').map(shell_quote).collect();
     let (id, regions) = (&rollout.id, regions.join(","));
@@ -190,6 +188,11 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         ),
         _ => None,
     }
+}
+
+pub fn waits(rollout: &Rollout) -> Vec<Reason> {
+    let reasons = rollout.waiting_reasons.iter();
+    reasons.filter_map(|it| it.why.clone()).collect()
 }
 
 #[cfg(test)]
