@@ -49,13 +49,10 @@ pub struct Report {
     pub violating: u64,
     pub unknown: u64,
     pub absent: u64,
-    #[serde(default)]
     pub unaffected: u64,
     /// Agents whose only gaps have exceptions.
-    #[serde(default)]
     pub excepted: u64,
     /// The gaps that exceptions cover, by rule and the exception's index.
-    #[serde(default)]
     covered: BTreeMap<(String, usize), Group>,
     #[serde(skip)]
     pub exceptions: Vec<api::AcceptedException>,

@@ -12,16 +12,12 @@ pub struct Lost {
     /// Agents whose collector did not report all that it lost.
     pub unknown_agents: u64,
     /// Agents that restarted with a backlog on disk, and send its interrupted requests again.
-    #[serde(default)]
     pub repeating_agents: u64,
     /// Those of `unknown_agents` for which there is an estimate or a lower bound.
-    #[serde(default)]
     pub estimated_agents: u64,
     /// An estimate of the records in disk queues that no collector opens any more.
-    #[serde(default)]
     pub stranded: u64,
     /// An estimate of the records that reached no exporter.
-    #[serde(default)]
     pub missing: u64,
 }
 

@@ -34,7 +34,6 @@ pub struct Agent {
     pub status: Status,
     /// Why the collector of a connected agent does not work. The status is then `Silent`, which older nodes also read as
     /// a gap.
-    #[serde(default)]
     pub down: Option<String>,
 }
 

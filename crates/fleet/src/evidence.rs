@@ -100,15 +100,11 @@ pub struct Agent {
     pub usage: Vec<Usage>,
     pub episodes: Episodes,
     /// From when its wave opened.
-    #[serde(default)]
     pub known_losses: KnownLosses,
-    #[serde(default)]
     pub balance_before: Option<Balance>,
     /// The IDs of the exporters that it had then, including idle ones.
-    #[serde(default)]
     pub exporters: Vec<String>,
     /// Of its running collector. `None` if it has too many components.
-    #[serde(default)]
     pub balance: Option<Balance>,
 }
 
@@ -212,7 +208,6 @@ pub struct Tally {
     pub no_baseline: u32,
     pub no_samples: u32,
     /// They lose data as they did before the update.
-    #[serde(default)]
     pub was_losing: u32,
 }
 

@@ -39,17 +39,13 @@ struct Tally {
     /// In the order of [`SIGNALS`]. Collectors do not count profiles.
     passed: [f64; 3],
     /// The bytes of those records that were counted, and how many records that is.
-    #[serde(default)]
     bytes: f64,
-    #[serde(default)]
     weighed: f64,
     failed: f64,
     /// The agents that the rates are from.
     measured: u64,
     losing: u64,
-    #[serde(default)]
     backlog: u64,
-    #[serde(default)]
     source_stopped: u64,
 }
 
@@ -64,9 +60,7 @@ pub struct Cohort {
     /// Those that have current metrics.
     pub measured: u64,
     losing: u64,
-    #[serde(default)]
     backlog: u64,
-    #[serde(default)]
     source_stopped: u64,
     /// One for each route.
     tallies: Vec<Tally>,

@@ -39,13 +39,10 @@ pub struct Usage {
     /// Of the fullest exporter queue at the end of the interval, from 0 to 1.
     pub queue_fill: f64,
     /// The part of `sent` that went to `debug` and `nop` exporters.
-    #[serde(default)]
     pub discarded: f64,
     /// Exporters that sent nothing although they had data, counted once for each signal.
-    #[serde(default)]
     pub stalled: u32,
     /// Per second that reached exporters, as uncompressed OTLP. `None` if they are not counted.
-    #[serde(default)]
     pub bytes: Option<f64>,
 }
 

@@ -31,7 +31,6 @@ pub struct Managed {
     /// All others.
     pub foreign: Vec<String>,
     /// Those that a bridge before [`FIRST_THAT_CHECKS_LABELS`] has applied. They may have another owner by now.
-    #[serde(default)]
     pub applied: Vec<String>,
 }
 

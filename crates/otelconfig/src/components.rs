@@ -32,13 +32,10 @@ pub struct Used {
     /// The config has the reader that `spec.telemetry` generates.
     pub own_metrics: bool,
     /// The oldest collector that its overlays support.
-    #[serde(default)]
     pub min_version: Option<Version>,
     /// The config has the storage that `spec.durability` generates.
-    #[serde(default)]
     pub durability: bool,
     /// The config has views for its own metrics, such as those that `telemetry.bytes` generates.
-    #[serde(default)]
     pub views: bool,
 }
 

@@ -40,13 +40,10 @@ pub struct Role {
     /// What a rollback delivers where there is nothing to go back to; empty: [`default_baseline`].
     pub baseline: ConfigMap,
     /// If set, `config` has its marker.
-    #[serde(default)]
     pub collector: Option<Collector>,
     /// What its collectors are started with, as `--feature-gates` takes it. Muster only validates with them.
-    #[serde(default)]
     pub feature_gates: Vec<String>,
     /// In order of name.
-    #[serde(default)]
     pub addons: Vec<Addon>,
     /// What the server has composed for the agents that can run it. A manifest has none, and peers need none.
     #[serde(skip)]

@@ -47,7 +47,6 @@ pub struct LeakTest {
     #[serde(rename = "never_exports")]
     pub value: String,
     /// `alwaysKeeps`, and not `neverExports`.
-    #[serde(default)]
     pub keeps: bool,
     /// Fields that the test does not hold for. A name covers the fields below it: `span.link` covers
     /// `span.link.attributes.map`.

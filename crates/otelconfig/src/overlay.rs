@@ -40,7 +40,6 @@ pub struct Overlay {
     pub families: Vec<String>,
     pub exclude: Vec<String>,
     /// Narrows `families` to those of these teams. Empty for all.
-    #[serde(default)]
     pub owners: Vec<String>,
     /// Empty for all.
     pub roles: Vec<String>,
@@ -50,19 +49,14 @@ pub struct Overlay {
     pub insert: Vec<Insertion>,
     pub tests: Vec<LeakTest>,
     /// Older collectors are left out.
-    #[serde(default)]
     pub min_version: Option<Version>,
     /// The patterns from which `config` and `insert` were generated.
-    #[serde(default)]
     pub sensitive: Option<Sensitive>,
-    #[serde(default)]
     pub exceptions: Vec<Exception>,
     /// The share of agent time that may be unknown, in parts per million. Like `exceptions`, it changes no config.
-    #[serde(default)]
     pub tolerance_ppm: u32,
     /// By signal, the share of items that it drops on purpose, in thousandths of a percent. The empty name stands for every
     /// signal. It changes no config.
-    #[serde(default)]
     pub may_drop: BTreeMap<String, u32>,
 }
 

@@ -17,10 +17,8 @@ pub struct FleetPolicy {
     /// Globs of the allowed destinations. Empty allows any.
     pub destinations: Vec<String>,
     /// Whether a destination that the config does not show counts as one that is not allowed.
-    #[serde(default)]
     pub refuses_unknown: bool,
     pub tests: Vec<LeakTest>,
-    #[serde(default)]
     pub exceptions: Vec<Exception>,
     #[serde(skip)]
     pub omitted: Omitted,

@@ -62,13 +62,10 @@ pub struct Sensitive {
     pub counter: u32,
     /// The overlay's first tests are generated, and the others are its author's.
     pub generated_tests: usize,
-    #[serde(default)]
     pub rules: Rules,
     /// The native engine's components, as YAML. Empty if no agent can get it.
-    #[serde(default)]
     pub native_config: String,
     /// How often collectors send their counts in a family without `telemetry`. `None` for the default.
-    #[serde(default)]
     pub interval_ms: Option<u64>,
 }
 

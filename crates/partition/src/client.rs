@@ -319,9 +319,7 @@ pub struct PartitionInfo {
     /// Its Raft group has stopped after an error.
     pub stopped: bool,
     /// See [`Partition::is_unconfirmed`].
-    #[serde(default)]
     pub unconfirmed: bool,
-    #[serde(default)]
     pub load: Load,
     pub offer_open_ms: u64,
     pub lost_after_ms: u64,

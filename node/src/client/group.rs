@@ -108,7 +108,6 @@ pub struct ReadAudit {
     #[serde(with = "proto::wire")]
     pub filter: proto::api::ListAuditRequest,
     /// Objects that pass in addition to those with the filter's prefix.
-    #[serde(default)]
     pub objects: BTreeSet<String>,
 }
 

@@ -142,9 +142,7 @@ pub struct Affected {
     /// Their names.
     pub examples: Vec<String>,
     /// Of the first example.
-    #[serde(default)]
     pub component: String,
-    #[serde(default)]
     pub detail: String,
 }
 

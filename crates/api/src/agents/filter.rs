@@ -64,7 +64,6 @@ pub(super) struct Filter {
     #[serde(with = "state::wire")]
     condition: Option<Name>,
     /// Empty unless `condition` is [`UNVALIDATED`].
-    #[serde(default)]
     validated: Validated,
     /// A normalised error message, or empty for any.
     error: String,

@@ -65,7 +65,6 @@ impl Counts {
 struct Groups {
     values: Texts,
     counts: Vec<Counts>,
-    #[serde(default)]
     unknown_configs: Unknown,
 }
 
@@ -75,7 +74,6 @@ struct GroupBy {
     norms: Norms,
     by: String,
     prefix: String,
-    #[serde(default)]
     config: Option<ConfigFilter>,
 }
 

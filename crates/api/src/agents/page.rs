@@ -66,7 +66,6 @@ struct Scan {
     descending: bool,
     after: Option<Rank<'static>>,
     size: usize,
-    #[serde(default)]
     config: Option<ConfigFilter>,
 }
 
@@ -78,7 +77,6 @@ struct Scanned {
     remaining: usize,
     /// Whether any matching agent has the attribute to sort by.
     has_key: bool,
-    #[serde(default)]
     unknown_configs: Unknown,
 }
 

@@ -41,7 +41,6 @@ struct Found {
     /// Agents by `family/role`.
     roles: BTreeMap<String, u64>,
     unassigned: u64,
-    #[serde(default)]
     held: Held,
     /// Agents by the component that they lack, such as `receiver journald`.
     lacking: BTreeMap<String, u64>,

@@ -23,39 +23,26 @@ pub struct Counts {
     /// In Unix seconds.
     period: Option<(u32, u32)>,
     /// The latest start of an agent's steps in memory.
-    #[serde(default)]
     pub(super) last_from_s: u32,
-    #[serde(default)]
     unreadable: u64,
     /// The examined and the matched records under `count`, and under `mask`.
-    #[serde(default)]
     by_action: [[u64; 2]; 2],
     /// Matches that should have been masked, and had no exception.
-    #[serde(default)]
     pub leaked: u64,
-    #[serde(default)]
     pub leaked_patterns: BTreeSet<String>,
-    #[serde(default)]
     pub last_match_s: u64,
     /// Agent time, and the part of it under `mask`.
-    #[serde(default)]
     pub(super) watched_ms: u64,
-    #[serde(default)]
     pub(super) masked_ms: u64,
     /// Agent time under a config that masks, without counts.
-    #[serde(default)]
     pub(super) uncounted_ms: u64,
     /// The part of that, or of `masked_ms`, which turned out not to be protected.
-    #[serde(default)]
     pub(super) retracted_ms: u64,
     /// By the number of their cause.
-    #[serde(default)]
     pub(super) gaps: BTreeMap<u32, Extent>,
     /// The gaps that decide the verdict.
-    #[serde(default)]
     pub(super) graded: Graded,
     /// The start of the earliest count under `mask`.
-    #[serde(default)]
     pub(super) masked_from_s: Option<u64>,
 }
 
@@ -64,7 +51,6 @@ struct Records {
     examined: u64,
     matched: u64,
     patterns: BTreeMap<String, u64>,
-    #[serde(default)]
     masked: u64,
 }
 

@@ -29,37 +29,25 @@ pub struct Report {
     #[serde(skip)]
     pub(super) last: Option<Agent>,
     pub absent: u64,
-    #[serde(default)]
     pub(super) sources: Sources,
-    #[serde(default)]
     pub(super) timeline: Timeline,
     /// Those of whole partitions, by the number of their cause and by region.
-    #[serde(default)]
     pub(super) gaps: BTreeMap<(u32, String), Extent>,
     /// The time for which the number of agents is unknown, summed over `partitions`.
-    #[serde(default)]
     pub(super) unrecorded_s: u64,
-    #[serde(default)]
     pub(super) partitions: u64,
     /// Counts for the time after this are still to arrive.
-    #[serde(default)]
     pub(super) complete_s: Option<u64>,
     /// The gaps of whole partitions.
-    #[serde(default)]
     pub(super) graded: Graded,
     /// When a partition did not record, oldest first. The agents' own time says whether that left a gap.
-    #[serde(default)]
     pub(super) outages: Vec<[u64; 2]>,
-    #[serde(default)]
     pub(super) collectors: Collectors,
     /// Exposed ones first.
-    #[serde(default)]
     pub(super) named: Vec<NamedGap>,
     /// Worst first.
-    #[serde(default)]
     pub incidents: Vec<Incident>,
     /// The receivers whose text the engine cannot read now, each as a sentence with its number of agents.
-    #[serde(default)]
     pub(super) unreadable_sources: BTreeMap<String, u64>,
 }
 
@@ -78,10 +66,8 @@ pub(super) struct Collectors {
     pub exposed: u64,
     pub exposed_now: u64,
     /// That are lost, and whose last config did not mask.
-    #[serde(default)]
     pub silent_now: u64,
     /// That have the status `uncounted`, and a config that masks.
-    #[serde(default)]
     pub masked_uncounted_now: u64,
     /// That only count now.
     pub counting_now: u64,
@@ -116,12 +102,9 @@ pub struct Agent {
     pub examined: u64,
     pub matched: u64,
     pub detail: String,
-    #[serde(default)]
     pub native: bool,
     /// The time of its stored matches.
-    #[serde(default)]
     pub matched_s: Option<(u64, u64)>,
-    #[serde(default)]
     pub protection: Protection,
 }
 

@@ -18,16 +18,12 @@ pub struct Request {
     /// Before the end of the period. 0 for an hour.
     pub period_ms: u64,
     /// Replaces `period_ms`, unless it is 0.
-    #[serde(default)]
     pub since_ms: u64,
     /// 0 for now.
-    #[serde(default)]
     pub until_ms: u64,
     /// The caller gave no end, so the verdict ends where the counts do.
-    #[serde(default)]
     pub ends_now: bool,
     /// It is for a certificate, which also needs the roster's names of each incident.
-    #[serde(default)]
     pub is_signed: bool,
     /// The version that is asked about is about to become stable.
     #[serde(skip)]

@@ -33,7 +33,6 @@ struct Found {
     /// Agents that have memory queues and send no metrics.
     unseen: u64,
     /// Agents with a backlog in a persistent queue.
-    #[serde(default)]
     repeating: u64,
 }
 

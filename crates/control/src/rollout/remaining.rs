@@ -59,7 +59,6 @@ struct CountRemaining {
     /// By family, the deliveries that those rollouts took away.
     bad: BTreeMap<String, BTreeSet<Digest>>,
     /// By family, the bad and the good revisions if any has add-ons, whose deliveries are too many to list.
-    #[serde(default)]
     combined: BTreeMap<String, (Vec<store::Revision>, Vec<store::Revision>)>,
 }
 

@@ -58,28 +58,20 @@ pub struct FamilyReach {
     /// Those whose build lacks a component of the new config.
     pub lacking: u64,
     /// Agents, connected or not, that would lose processors or metric readers which a local file gives them.
-    #[serde(default)]
     pub losing: u64,
     /// What one of those would lose.
-    #[serde(default)]
     pub loss: String,
     /// Connected agents whose counts would be missing or partial.
-    #[serde(default)]
     pub unverified: u64,
     /// One of those, with the reason.
-    #[serde(default)]
     pub doubt: String,
     /// Connected agents whose build has the native engine.
-    #[serde(default)]
     pub native: u64,
     /// The oldest collector among the changed agents, if it has an upstream version.
-    #[serde(default)]
     pub oldest: Option<Version>,
     /// By role, the keys of [`HostConfigs`] for the changed agents of one partition.
-    #[serde(default)]
     pub restarts: BTreeMap<String, BTreeSet<(bool, String)>>,
     /// `changed`, by role.
-    #[serde(default)]
     pub changed_by_role: BTreeMap<String, u64>,
 }
 
@@ -208,31 +200,24 @@ struct Target {
     role: String,
     delivery: Digest,
     /// The delivery of each row, if the role uses variables.
-    #[serde(default)]
     rows: BTreeSet<Digest>,
     needs: Used,
     has_overlay: bool,
     /// The gaps of the stable config, which composition closes. Any other gap comes from a local file.
     closes: BTreeSet<String>,
     /// Pipelines that get their first list of processors. It would replace one that a local file sets.
-    #[serde(default)]
     replaces: BTreeSet<String>,
     /// The same for the readers of its own metrics.
-    #[serde(default)]
     replaces_readers: bool,
     /// The agents that can send own metrics already have the family's reader.
     #[serde(default)]
     has_default_reader: bool,
     /// Why the role's counts would be missing or partial on every agent.
-    #[serde(default)]
     doubt: Option<String>,
     /// Its reader takes the endpoint from the Supervisor's config.
-    #[serde(default)]
     needs_endpoint: bool,
-    #[serde(default)]
     addons: Vec<TargetAddon>,
     /// The role has add-ons, and its own files stay as they are.
-    #[serde(default)]
     changes_only_addons: bool,
 }
 

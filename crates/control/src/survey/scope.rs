@@ -45,10 +45,8 @@ pub(crate) struct Check {
     pub rule: String,
     pub demand: Demand,
     /// Those that have not ended.
-    #[serde(default)]
     pub exceptions: Vec<Exception>,
     /// The overlay's stable version masks, so every selected agent must.
-    #[serde(default)]
     pub is_masking_due: bool,
 }
 
@@ -69,7 +67,6 @@ pub(crate) struct RoleConfig {
     role: String,
     delivery: Digest,
     /// With variables, the deliveries of all rows that fail the same checks.
-    #[serde(default)]
     rows: BTreeSet<Digest>,
     /// The version of each overlay that applies to it, by name.
     pub overlays: BTreeMap<String, u64>,

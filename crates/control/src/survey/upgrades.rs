@@ -49,7 +49,6 @@ struct RoleAgents {
     /// By what the stable revision delivers to them.
     by_delivery: Vec<(Digest, u64)>,
     accept_packages: u64,
-    #[serde(default)]
     is_supervised: bool,
 }
 

@@ -58,7 +58,6 @@ pub struct Agent {
     /// It went without a goodbye.
     pub lost: bool,
     /// When it last checked in after a long silence; 0 if it never has.
-    #[serde(default)]
     pub returned_ms: u64,
     /// Any number that is the same for the agents of one region. The controller sets it.
     #[serde(skip)]

@@ -19,15 +19,11 @@ pub struct Leaks {
     matched: u64,
     examples: Vec<[u8; 16]>,
     /// Members that sent counts before their update, and send none since.
-    #[serde(default)]
     silenced: u32,
     /// Members with a new match that is not stored yet.
-    #[serde(default)]
     unstored: u32,
     /// Failed members whose config has lost masking, and what one of them lacks.
-    #[serde(default)]
     exposed: u32,
-    #[serde(default)]
     lacking: String,
 }
 

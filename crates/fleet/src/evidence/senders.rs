@@ -20,7 +20,7 @@ pub struct Senders {
     /// They were losing data before.
     pub were_losing: u64,
     /// One of `losing`, with its role.
-    #[serde(default, rename = "episode")]
+    #[serde(rename = "episode")]
     pub example: Option<([u8; 16], String, Episode)>,
 }
 

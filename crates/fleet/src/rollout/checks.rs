@@ -74,7 +74,6 @@ pub struct HealthCounts {
     /// Members in a restart loop: see [`loops_until`].
     pub restart_loops: u64,
     /// Those of `unhealthy` that only lack APPLIED: see [`crate::bucket::Member::is_running`].
-    #[serde(default)]
     pub running: u64,
 }
 

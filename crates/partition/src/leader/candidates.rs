@@ -33,13 +33,10 @@ pub struct Candidate {
     /// Index of its role in the revision. `None` if it is left out.
     pub role: Option<u32>,
     /// Position of its row in [`fleet::desired_state::Rows::all`], if its role uses variables.
-    #[serde(default)]
     pub row: Option<u32>,
     /// Those of its role that select it.
-    #[serde(default)]
     pub addons: Set,
     /// Those of them that the stable revision does not give it with the same files.
-    #[serde(default)]
     pub new_addons: Set,
     /// Which of its role's extras it can run.
     #[serde(default)]
@@ -73,9 +70,7 @@ pub struct Candidate {
     /// Its effective config contradicts that offer.
     pub drifted: bool,
     /// Its effective config has all of that offer, and components or pipelines from a local file.
-    #[serde(default)]
     pub extended: bool,
-    #[serde(default)]
     pub overlap: Overlap,
     /// As in [`Row::effective`].
     #[serde(with = "state::wire")]
@@ -91,22 +86,16 @@ pub struct Candidate {
     /// Its previous owner, if the rollout would move it from another family or role.
     pub taken_from: Option<(String, String)>,
     /// `None` if its role names no collector version.
-    #[serde(default)]
     pub need: Option<Need>,
     /// Its current delivery has a package for its platform, which a rollback can offer.
-    #[serde(default)]
     pub has_earlier_package: bool,
     /// The version that its current delivery names, if it runs that version from a package.
-    #[serde(default)]
     pub installed_version: Option<String>,
-    #[serde(default)]
     pub first_seen_ms: u64,
     /// Set if it is lost without a clean stop. An agent that registered after this time may be its replacement.
-    #[serde(default)]
     pub lost_after_ms: Option<u64>,
     /// Set if it returns to the family that it was taken from: that family, its revision and the index of the role there.
     /// `row` and `need` then describe that role.
-    #[serde(default)]
     pub returns_to: Option<Box<(String, u64, u32)>>,
     /// Its token, if its role in the revision has yet to accept that.
     #[serde(default)]

@@ -26,7 +26,6 @@ pub struct StoredOverride {
     /// Families that wanted it and do not get it.
     pub kept_from: Vec<String>,
     /// It may follow its changed key to another row of the variables. Its owner and any override stay as they are.
-    #[serde(default)]
     pub accepts_key: bool,
 }
 

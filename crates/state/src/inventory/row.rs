@@ -77,9 +77,7 @@ pub struct Delivery {
     #[serde(with = "crate::wire")]
     pub error: Arc<str>,
     /// Records that the agent has lost since the first offer of its rollout.
-    #[serde(default)]
     pub dropped: u32,
-    #[serde(default)]
     pub accounting: Accounting,
 }
 
@@ -193,29 +191,17 @@ pub(super) struct Exceptions {
     refusals: Vec<(Epoch, Failure)>,
     conflict: Option<Digest>,
     kept_from: Vec<String>,
-    #[serde(default)]
     managed: Option<Managed>,
-    #[serde(default)]
     dropped_attributes: bool,
-    #[serde(default)]
     exports_nothing: bool,
-    #[serde(default)]
     old_key: Option<(String, String)>,
-    #[serde(default)]
     old_facts: Vec<OldFact>,
-    #[serde(default)]
     pub(super) upgrade: Option<Upgrade>,
-    #[serde(default)]
     crashed: Option<Epoch>,
-    #[serde(default)]
     pub(super) draining: Option<(String, u64)>,
-    #[serde(default)]
     leftover: Option<Box<Leftover>>,
-    #[serde(default)]
     pub(super) estimate: Option<u64>,
-    #[serde(default)]
     lost_config_ms: u64,
-    #[serde(default)]
     is_replaced: bool,
 }
 

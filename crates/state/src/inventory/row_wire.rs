@@ -67,7 +67,6 @@ wire_row! {
         #[serde(with = "crate::wire")]
         shape: Shape,
         many_collectors: bool,
-        #[serde(default)]
         sdk: bool,
         #[serde(with = "crate::wire")]
         token: Arc<str>,
@@ -87,14 +86,12 @@ wire_row! {
         reverted: bool,
         #[serde(with = "crate::wire")]
         granted: Option<Owner>,
-        #[serde(default, with = "crate::wire")]
+        #[serde(with = "crate::wire")]
         previous_owner: Option<Owner>,
         stopped: bool,
         restart_pending: bool,
         websocket: bool,
-        #[serde(default)]
         overlap: Overlap,
-        #[serde(default)]
         first_exits: Option<Exits>,
         #[serde(with = "crate::wire")]
         effective: Arc<str>,

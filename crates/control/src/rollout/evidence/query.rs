@@ -28,7 +28,6 @@ pub(super) struct ChooseSample {
     pub limit: usize,
     pub now_ms: u64,
     /// An agent whose last offer came from one of these rollouts gets no baseline.
-    #[serde(default)]
     pub regressed: Vec<String>,
 }
 
