@@ -278,11 +278,7 @@ impl Query for Matching {
                 .map_or(Status::Covered, Status::Outdated)
         };
         let (mut agents, mut connected, now_ms) = (Vec::new(), 0, now_ms());
-        for row in columns
-            .rows
-            .values()
-            .filter(|row| !row.alias && !row.is_sdk())
-        {
+        for row in columns.agents().filter(|row| !row.is_sdk()) {
             connected += u64::from(row.link == Link::Connected);
             let matching = self
                 .selectors

@@ -69,8 +69,7 @@ impl Query for Pinned {
         };
         let columns = partition.index().read();
         let deliveries = columns
-            .rows
-            .values()
+            .agents()
             .filter(matches)
             .filter_map(|row| row.delivery.as_deref());
         let ours = deliveries.filter(|d| *d.family == *stored.family);

@@ -210,9 +210,8 @@ impl Query for ComplianceQuery {
     fn run(&self, partition: &Partition) -> Report {
         let snapshot = partition.snapshot();
         let selector = self.request.selector.as_ref();
-        let counts = |row: &Row| {
-            !row.alias && !runs_no_collector(row) && selector.is_none_or(|it| it.matches(row))
-        };
+        let counts =
+            |row: &Row| !runs_no_collector(row) && selector.is_none_or(|it| it.matches(row));
 
         let is_judged = |row: &Row| row.link == Link::Connected && counts(row);
         let masks = |counter| {
@@ -231,7 +230,7 @@ impl Query for ComplianceQuery {
                 let mut report = Report::default();
                 let usages = partition.usages();
                 let mut judged = vec![];
-                for row in columns.rows.values().filter(|row| counts(row)) {
+                for row in columns.agents().filter(|row| counts(row)) {
                     if row.link != Link::Connected {
                         report.absent += 1;
                         continue;

@@ -189,7 +189,7 @@ async fn check_partitions(
         let started = start_group(store, id, &name, index.mirror(), settings).await;
         let ledger = started.map_err(Error::Start)?;
         let checked = check_audit(&ledger).await;
-        agents += index.read().rows.len() as u64;
+        agents += index.read().agents().count() as u64;
         remaining.insert(partition, Remaining::of(&index));
         ledger.group().shutdown().await;
         checked?;

@@ -36,7 +36,7 @@ impl Query for ListBacklogs {
         let describe = |uid: Uid| {
             let name = {
                 let columns = partition.index().read();
-                let row = columns.rows.get(&uid)?;
+                let row = columns.agent(&uid)?;
                 self.includes(row).then(|| row.name())?
             };
             let backlog = partition.backlog(uid)?;

@@ -11,7 +11,6 @@ use primitives::selector::Selector;
 use proto::api::{self, DeliveryState};
 use proto::store::Link;
 use proto::uid::Uid;
-use state::Rising;
 use state::inventory::Row;
 
 use crate::local::Node;
@@ -176,7 +175,7 @@ fn visit_troubled(partition: &Partition, mut each: impl FnMut(String, &Row, &[Tr
 
     for batch in uids.chunks(BATCH) {
         let (columns, usages) = (partition.index().read(), partition.usages());
-        let mut rows = Rising::of(&columns.rows);
+        let mut rows = columns.rising();
         let rows = batch.iter().filter_map(|uid| rows.find(uid));
         for row in rows.filter(|it| !it.alias) {
             let owner = row.owner().map(|(family, role)| format!("{family}/{role}"));

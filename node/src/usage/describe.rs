@@ -39,8 +39,7 @@ impl Query for Describe {
         let now_ms = now_ms();
         let described: Vec<_> = {
             let (columns, usages) = (partition.index().read(), partition.usages());
-            let rows = self.uids.iter().filter_map(|uid| columns.rows.get(uid));
-            let rows = rows.filter(|row| !row.alias);
+            let rows = self.uids.iter().filter_map(|uid| columns.agent(uid));
             rows.map(|row| (row.uid, self.describe(row, &usages, now_ms)))
                 .collect()
         };

@@ -43,7 +43,7 @@ impl Query for Logged {
         let mut groups: BTreeMap<*const Message, (Arc<Message>, CollectorError)> = BTreeMap::new();
         for batch in uids.chunks(BATCH) {
             let (columns, usages) = (partition.index().read(), partition.usages());
-            let rows = batch.iter().filter_map(|uid| columns.rows.get(uid));
+            let rows = batch.iter().filter_map(|uid| columns.agent(uid));
             for row in rows.filter(|it| self.scope.includes(it)) {
                 let series = usages.series(row.uid);
                 let previous_ms = series.map_or(0, |it| it.previous_process_ms());

@@ -172,7 +172,7 @@ impl Query for Members {
         let (columns, now_ms) = (partition.index().read(), now_ms());
         let usages = partition.usages();
         let (mut groups, mut too_new) = Self::Reply::default();
-        for row in columns.rows.values() {
+        for row in columns.agents() {
             let Some((series, _)) = live_series(&usages, row, now_ms) else {
                 continue;
             };
@@ -205,7 +205,7 @@ impl Query for Identify {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let row = columns.rows.get(&self.0)?;
+        let row = columns.agent(&self.0)?;
         Some((Group::of(row), row.name()))
     }
 }

@@ -32,7 +32,7 @@ impl Scope {
         };
         for batch in uids.chunks(1024) {
             let columns = partition.index().read();
-            for row in batch.iter().filter_map(|uid| columns.rows.get(uid)) {
+            for row in batch.iter().filter_map(|uid| columns.agent(uid)) {
                 if self.includes(row) {
                     each(row);
                 }
@@ -42,8 +42,7 @@ impl Scope {
 
     pub(super) fn includes(&self, row: &Row) -> bool {
         let is_owned = || otelconfig::family::names_owner(&self.family, row.owner());
-        !row.alias
-            && (self.family.is_empty() || is_owned())
+        (self.family.is_empty() || is_owned())
             && self.selector.as_ref().is_none_or(|s| s.matches(row))
     }
 }
@@ -54,7 +53,7 @@ pub(super) fn live_series<'a>(
     row: &Row,
     now_ms: u64,
 ) -> Option<(&'a Series, Usage)> {
-    let is_running = row.link == Link::Connected && !row.stopped && !row.alias;
+    let is_running = row.link == Link::Connected && !row.stopped;
     let series = usages.series(row.uid).filter(|_| is_running)?;
     Some((series, series.current(now_ms)?))
 }
@@ -101,7 +100,7 @@ impl Query for Top {
         let (columns, now_ms) = (partition.index().read(), now_ms());
         let usages = partition.usages();
         let (mut ranked, mut first) = (Ranked::default(), BinaryHeap::new());
-        for row in columns.rows.values().filter(|row| self.scope.includes(row)) {
+        for row in columns.agents().filter(|row| self.scope.includes(row)) {
             let Some((_, usage)) = live_series(&usages, row, now_ms) else {
                 ranked.without_usage += 1;
                 continue;

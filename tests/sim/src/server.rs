@@ -178,7 +178,7 @@ impl Server {
 
     fn note_overdue(&self, partition: &Partition, uid: Uid) {
         let columns = partition.index().read();
-        let offer = columns.rows.get(&uid).and_then(|row| row.offer(wall_ms()));
+        let offer = columns.row(&uid).and_then(|row| row.offer(wall_ms()));
         if offer
             .is_some_and(|offer| offer.age_ms >= OFFER_TIMEOUT_MS && offer.state == State::Offered)
         {

@@ -66,7 +66,7 @@ pub fn still_lost(cluster: &Cluster) -> Option<String> {
             .filter(|group| group.leads_in().is_some())
             .find_map(|group| {
                 let columns = group.index.read();
-                let lost = columns.rows.values().filter(|row| row.link == Link::Lost);
+                let lost = columns.agents().filter(|row| row.link == Link::Lost);
                 let agent = lost
                     .map(|row| number(row.uid))
                     .find(|agent| cluster.watch.is_there(*agent))?;
@@ -87,7 +87,7 @@ fn agents(server: &Server, leaders: &Leaders) -> Option<String> {
     let moving = open || process.watch.moved_within(ANSWERED_WITHIN_MS);
     for group in leaders.values() {
         let columns = group.index.read();
-        for row in columns.rows.values() {
+        for row in columns.agents() {
             let (agent, last) = (row.uid, row.delivery.as_ref());
             let is_open = |state| matches!(state, Offer::Offered | Offer::Applying);
             let overdue = last.is_some_and(|last| {
@@ -137,7 +137,7 @@ fn rollouts(server: &Server, leaders: &Leaders) -> Option<String> {
         let goes_on = members.keys().any(|agent| {
             let group = &leaders[&partition_of(*agent)];
             let columns = group.index.read();
-            let row = columns.rows.get(&uid(*agent));
+            let row = columns.row(&uid(*agent));
             let last = row.and_then(|row| row.delivery.as_ref());
             // One that has its config since just now still soaks.
             last.is_none_or(|last| {
@@ -175,7 +175,7 @@ fn is_deserted(leaders: &Leaders, snapshot: &Snapshot, doc: &RolloutDoc) -> bool
     let stays = |(agent, _): (&u32, &Member)| {
         let group = &leaders[&partition_of(*agent)];
         let columns = group.index.read();
-        let Some(row) = columns.rows.get(&uid(*agent)) else {
+        let Some(row) = columns.row(&uid(*agent)) else {
             return false;
         };
         let assignment = assignment_of(&columns, snapshot, row.uid, row.ownership());

@@ -122,7 +122,7 @@ impl Query for Describe {
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
         let columns = partition.index().read();
-        let row = columns.rows.get(&uid)?;
+        let row = columns.row(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
         let beside = StateContext::of(
             &columns,

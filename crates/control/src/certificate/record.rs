@@ -263,10 +263,7 @@ impl Query for Evidence {
         let columns = partition.index().read();
         let mut lines = Vec::with_capacity(members.len());
         for member in members {
-            let (row, role) = (
-                columns.rows.get(&member.uid),
-                roles.get(member.role as usize),
-            );
+            let (row, role) = (columns.row(&member.uid), roles.get(member.role as usize));
             // `Unchanged` was decided when the rollout opened, and the agent may have reported something else since.
             let still_runs = || {
                 row.zip(role)
@@ -289,10 +286,8 @@ impl Query for Evidence {
             });
         }
         let (listed, absent) = (columns.lists.get(id), columns.absent.get(id));
-        let others = concerned.rows(&columns).map(|(_, row)| row);
-        for row in others
-            .filter(|row| !row.alias && listed.is_none_or(|list| list.get(&row.uid).is_none()))
-        {
+        let others = concerned.agents(&columns);
+        for row in others.filter(|row| listed.is_none_or(|list| list.get(&row.uid).is_none())) {
             lines.extend(self.non_member_line(row, roles, absent, &snapshot));
         }
         drop(columns);

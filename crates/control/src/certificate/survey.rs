@@ -35,16 +35,17 @@ impl Query for Survey {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let snapshot = partition.snapshot();
-        let is_judged = |row: &Row| !row.alias && row.link == Link::Connected;
+        let is_judged = |row: &Row| row.link == Link::Connected;
         let lines = self
             .scope
             .judge()
             .scan(partition, is_judged, |columns, verdicts| {
-                let rows = columns.rows.values().filter(|row| !row.alias);
-                rows.map(|row| {
-                    self.line(row, &self.scope.agent(row, &snapshot), &verdicts.of(row)[0])
-                })
-                .collect()
+                columns
+                    .agents()
+                    .map(|row| {
+                        self.line(row, &self.scope.agent(row, &snapshot), &verdicts.of(row)[0])
+                    })
+                    .collect()
             });
         Ok(PartitionLines {
             lines,

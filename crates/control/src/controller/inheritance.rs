@@ -223,15 +223,11 @@ fn each_newcomer(partition: &Partition, predecessors: &Predecessors, visit: impl
     let (now_ms, limit_ms) = (now_ms(), partition.hold_ms() + LATE_MS);
     let is_recent = |first_seen_ms: u64| now_ms.saturating_sub(first_seen_ms) < limit_ms;
     let is_new = |row: &&Row| {
-        row.link == Link::Connected
-            && !row.alias
-            && !row.inherited
-            && is_recent(row.first_seen_ms)
-            && predecessors.concerns(&newcomer(row))
+        !row.inherited && is_recent(row.first_seen_ms) && predecessors.concerns(&newcomer(row))
     };
     let columns = partition.index().read();
     if !predecessors.is_empty() && is_recent(columns.watched.newest_ms) {
-        columns.rows.values().filter(is_new).for_each(visit);
+        columns.connected().filter(is_new).for_each(visit);
     }
 }
 
@@ -287,8 +283,8 @@ impl Query for Inheritable {
             let columns = partition.index().read();
             let inheritable = columns.watched.inheritable.iter().copied();
             let uids: BTreeSet<Uid> = inheritable.chain(pinned).collect();
-            let rows = uids.iter().filter_map(|uid| columns.rows.get(uid));
-            rows.filter(|row| !row.alias).cloned().collect()
+            let rows = uids.iter().filter_map(|uid| columns.agent(uid));
+            rows.cloned().collect()
         };
         let uids: Vec<Uid> = rows.iter().map(|row| row.uid).collect();
         rows.into_iter().zip(partition.seen_ms(&uids)).collect()

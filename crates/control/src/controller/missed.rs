@@ -105,7 +105,7 @@ impl Query for LateJoiners {
         let columns = partition.index().read();
         // Members were moved by their wave. If one was relabelled since, an operator decides.
         let listed = columns.lists.get(&stored.id);
-        let rows = columns.rows.values();
+        let rows = columns.agents();
         let rows = rows.filter(|row| listed.is_none_or(|list| list.get(&row.uid).is_none()));
         let moved = rows.filter_map(|row| {
             let (family, role) = row.owner()?;
@@ -260,7 +260,7 @@ fn offline_members(partition: &Partition, rollout: &str) -> Vec<Missed> {
         .flat_map(|list| list.iter());
     let offline = members.filter_map(|(uid, member)| {
         let from = member.taken_from.as_ref()?;
-        let row = columns.rows.get(uid)?;
+        let row = columns.row(uid)?;
         let was_offline = row.link != Link::Connected
             || columns
                 .absent

@@ -198,13 +198,7 @@ impl Query for ChangedSince {
     fn run(&self, partition: &Partition) -> Changes {
         let (settled_ms, stop) = (now_ms().saturating_sub(OVERLAP_MS), stop_delivery());
         let (mut changed, mut stopped) = (Vec::new(), Vec::new());
-        for row in partition
-            .index()
-            .read()
-            .rows
-            .values()
-            .filter(|row| !row.alias)
-        {
+        for row in partition.index().read().agents() {
             let position = (row.link_since_ms, *row.uid.as_bytes());
             if position > self.0 {
                 changed.push((position, row.uid));
@@ -240,7 +234,7 @@ impl Query for Known {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let is_known = |uid: &Uid| columns.rows.get(uid).is_some_and(|row| !row.alias);
+        let is_known = |uid: &Uid| columns.agent(uid).is_some();
         self.0.iter().copied().filter(is_known).collect()
     }
 }

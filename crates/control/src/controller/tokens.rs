@@ -117,7 +117,7 @@ impl Query for TokensInUse {
         let columns = partition.index().read();
 
         let mut in_use = BTreeSet::new();
-        for row in columns.rows.values().filter(|it| !it.token.is_empty()) {
+        for row in columns.agents().filter(|it| !it.token.is_empty()) {
             let ownership = row.ownership();
             let desired = desired_borrowed(&subject_of(row, None), &snapshot).owner;
             let claimed = snapshot.claims(row).first().and_then(|it| it.only());

@@ -71,12 +71,11 @@ impl Query for LostAgents {
     type Reply = Vec<Row>;
 
     fn run(&self, partition: &Partition) -> Vec<Row> {
-        let may_run = |row: &&Row| row.may_run_unseen() && !row.alias && !runs_no_collector(row);
+        let may_run = |row: &&Row| row.may_run_unseen() && !runs_no_collector(row);
         if !self.only_unmasked {
             let columns = partition.index().read();
             return columns
-                .rows
-                .values()
+                .agents()
                 .filter(may_run)
                 .take(SILENT_MAX)
                 .cloned()
@@ -89,7 +88,7 @@ impl Query for LostAgents {
         let uids = BTreeSet::from_iter(silent.filter_map(|it| Uid::from_wire(&it).ok()));
 
         let columns = partition.index().read();
-        let rows = uids.iter().filter_map(|it| columns.rows.get(it));
+        let rows = uids.iter().filter_map(|it| columns.agent(it));
         rows.filter(may_run).cloned().collect()
     }
 }
@@ -115,13 +114,7 @@ impl Query for WithSuccessors {
 
         let snapshot = partition.snapshot();
         let mut replaced = BTreeSet::new();
-        for row in partition
-            .index()
-            .read()
-            .rows
-            .values()
-            .filter(|it| !it.alias && !it.is_sdk())
-        {
+        for row in partition.index().read().agents().filter(|it| !it.is_sdk()) {
             // The newest pod on a node has replaced all the earlier ones.
             while let Some(old) = predecessors.of(&newcomer(row), lost_after_ms, &snapshot, |it| {
                 !replaced.contains(&it)

@@ -192,7 +192,7 @@ pub(super) fn names(partition: &Partition, uid: Uid) -> AgentMatches {
         listed_as: listed_as(row),
         ..AgentMatches::default()
     };
-    let present = partition.index().read().rows.get(&uid).map(of);
+    let present = partition.index().read().row(&uid).map(of);
     present
         .or_else(|| Some(of(&forgotten(partition, uid)?)))
         .unwrap_or_default()

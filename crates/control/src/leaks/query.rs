@@ -200,7 +200,7 @@ impl Reader<'_> {
     /// An agent's row. That of a forgotten one is read only if a selector or an exception needs it.
     fn facts(&self, uid: Uid) -> Option<Row> {
         let request = &self.query.request;
-        let row = self.partition.index().read().rows.get(&uid).cloned();
+        let row = self.partition.index().read().row(&uid).cloned();
         let is_needed = request.selects_agents()
             || request.is_recent() && !self.query.scope.checks[0].exceptions.is_empty();
         row.or_else(|| is_needed.then(|| matches::forgotten(self.partition, uid))?)

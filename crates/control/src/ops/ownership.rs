@@ -160,7 +160,7 @@ pub fn resolve(
     let mut record = agent.clone();
     decided.clone().write(&mut record);
     let mut after = row(uid, &record);
-    after.build = columns.rows.get(&uid).and_then(|row| row.build.clone());
+    after.build = columns.row(&uid).and_then(|row| row.build.clone());
     // A stopped agent is judged as if it ran, since it moves when it is started.
     let is_stopped = std::mem::take(&mut after.stopped);
     if let Some(why) = obstacle(&after, snapshot, columns) {

@@ -147,9 +147,7 @@ pub(super) fn taken_over(columns: &Columns, rollouts: &[Rollout], family: &str) 
                     .is_some_and(|from| *from.0 == *family)
             });
             // An agent that was forgotten, or has a new uid, is not returned.
-            let rows = taken
-                .filter_map(|(uid, _)| columns.rows.get(uid))
-                .filter(|row| !row.alias);
+            let rows = taken.filter_map(|(uid, _)| columns.agent(uid));
             let owed = rows.filter(|row| {
                 rollout.open || came_from(row, Some((rollout.opened, list))).is_some()
             });
@@ -175,13 +173,12 @@ impl Query for CountOwned {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        // An alias is the old uid of an agent that is counted under its new one.
-        let rows = columns.rows.values().filter(|row| !row.alias);
-        let owners = rows.filter_map(|row| Some(row.owner()?.0));
+        let owners = columns.agents().filter_map(|row| Some(row.owner()?.0));
         let lists = self.0.iter().filter_map(|id| columns.lists.get(id));
         let previous_owners = lists.flat_map(List::iter).filter_map(|(uid, member)| {
             let previous: &str = &member.taken_from.as_ref()?.0;
-            let row = columns.rows.get(uid);
+            let row = columns.row(uid);
+            // An alias is the old uid of an agent that is counted under its new one.
             let is_counted = row.is_some_and(|row| {
                 row.alias || row.owner().is_some_and(|(owner, _)| owner == previous)
             });

@@ -47,7 +47,7 @@ impl Group {
     fn add(&mut self, partition: &Partition, uid: Uid, component: &str) {
         self.agents += 1;
         if self.example.is_none() {
-            let name = partition.index().read().rows.get(&uid).map(Row::name);
+            let name = partition.index().read().row(&uid).map(Row::name);
             self.example = name.map(|name| format!("{component} on {name}"));
         }
     }
@@ -73,12 +73,12 @@ impl Restarting {
         let columns = partition.index().read();
         let mut groups: BTreeMap<(Option<Digest>, &Arc<str>), Vec<Uid>> = BTreeMap::new();
         let rows: Vec<&Row> = match self {
-            Restarting::Agents(uids) => uids.iter().filter_map(|it| columns.rows.get(it)).collect(),
+            Restarting::Agents(uids) => uids.iter().filter_map(|it| columns.row(it)).collect(),
             Restarting::Roles(roles) => {
                 let changes = |(family, role): (&str, &str)| {
                     roles.get(family).is_some_and(|it| it.contains(role))
                 };
-                let rows = columns.rows.values();
+                let rows = columns.agents();
                 rows.filter(|row| row.owner().is_some_and(changes))
                     .collect()
             }

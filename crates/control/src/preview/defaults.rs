@@ -29,7 +29,7 @@ impl Query for SupervisorVariables {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let rows = self.0.iter().filter_map(|uid| columns.rows.get(uid));
+        let rows = self.0.iter().filter_map(|uid| columns.row(uid));
         rows.map(|row| (row.name(), row.get(READY_ATTRIBUTE).is_some()))
             .collect()
     }

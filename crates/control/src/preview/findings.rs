@@ -198,10 +198,8 @@ impl Query for WithoutRole {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let rows = columns.rows.values().filter(|row| {
-            let owned = row.owner().is_some_and(|(owner, _)| owner == self.0);
-            owned && !self.1.iter().any(|role| role.selector.matches(*row))
-        });
+        let rows = columns.owned_by(&self.0);
+        let rows = rows.filter(|row| !self.1.iter().any(|role| role.selector.matches(*row)));
         rows.count()
     }
 }

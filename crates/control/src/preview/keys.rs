@@ -89,7 +89,7 @@ impl Query for ReportedKeys {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let rows = columns.rows.values();
+        let rows = columns.agents();
         let rows = rows.filter(|row| self.roles.iter().any(|it| it.selector.matches(*row)));
         let keys: BTreeSet<&String> = rows
             .filter_map(|row| self.wanted.get(key(&self.by, row)))

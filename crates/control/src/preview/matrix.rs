@@ -98,7 +98,7 @@ fn leave_out(
         let used = || target.needs_with(addons);
         let needs_version =
             used().any(|it| it.own_metrics || it.durability || it.min_version.is_some());
-        let row = needs_version.then(|| columns.rows.get(&candidate.uid));
+        let row = needs_version.then(|| columns.row(&candidate.uid));
         let mut lacks = row
             .flatten()
             .and_then(|row| used().find_map(|it| components::too_old(it, row)));

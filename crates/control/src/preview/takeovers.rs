@@ -73,7 +73,7 @@ impl Query for Workloads {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let workload = |uid: &Uid| {
-            let row = columns.rows.get(uid);
+            let row = columns.row(uid);
             row.and_then(|row| Identity::of(&self.1, &row.token, row))
                 .ok_or(*uid)
         };

@@ -27,8 +27,7 @@ impl Query for Unprepared {
         let unmarked: Vec<Uid> = {
             let columns = partition.index().read();
             let rows = columns
-                .rows
-                .values()
+                .agents()
                 .filter(|row| row.get(READY_ATTRIBUTE).is_none());
             rows.map(|row| row.uid)
                 .filter(|uid| self.0.contains(uid))

@@ -219,7 +219,7 @@ impl Query for TakeCensus {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut census = Census::of(&self.0, &self.1);
         let columns = partition.index().read();
-        for row in columns.rows.values().filter(|row| !row.alias) {
+        for row in columns.agents() {
             census.see(row, || row.name());
         }
         census.into_seen()

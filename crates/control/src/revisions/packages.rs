@@ -166,7 +166,7 @@ impl Query for CountInstalls {
             row.link == Link::Connected && delivery.is_some_and(|it| *it.rollout == *self.0)
         };
 
-        let members = offered.filter_map(|uid| columns.rows.get(uid));
+        let members = offered.filter_map(|uid| columns.row(uid));
         let mut counts = Installs::default();
         for row in members.filter(is_member) {
             match row.upgrade().and_then(|it| it.progress) {

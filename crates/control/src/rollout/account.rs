@@ -59,7 +59,7 @@ impl Query for ReadQueues {
         let now_ms = now_ms();
         let waiting = |uid| {
             let member = columns.lists.get(&self.0)?.get(uid)?;
-            let (rollout, until_ms) = columns.rows.get(uid)?.draining()?;
+            let (rollout, until_ms) = columns.row(uid)?.draining()?;
             let left_ms = until_ms.checked_sub(now_ms)?;
             (rollout == self.0).then_some((member.role, left_ms))
         };

@@ -170,11 +170,9 @@ impl Query for CountRemaining {
             .map(|(family, (bad, good))| (family.as_str(), [roles(bad), roles(good)]));
         let combined = BTreeMap::from_iter(combined);
         let columns = partition.index().read();
-        let mut rows = columns.rows.values().filter(|row| {
+        let mut rows = columns.agents().filter(|row| {
             let last = row.delivery.as_deref();
-            last.is_some_and(|last| {
-                !row.alias && self.includes(&columns, row, last, combined.get(&*last.family))
-            })
+            last.is_some_and(|last| self.includes(&columns, row, last, combined.get(&*last.family)))
         });
         let examples: Vec<Uid> = rows.by_ref().take(EXAMPLES).map(|row| row.uid).collect();
         ((examples.len() + rows.count()) as u64, examples)

@@ -6,7 +6,6 @@ use fleet::desired_state::{Condition, Snapshot};
 use partition::Partition;
 use partition::client::Query;
 use partition::client::agents::Tallies;
-use proto::store::Link;
 use state::inventory::Row;
 use state::partition::desired_of;
 
@@ -72,10 +71,9 @@ impl Query for CountCondition {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let snapshot = partition.snapshot();
         let columns = partition.index().read();
-        let rows = columns.rows.values();
 
         let mut counts: BTreeMap<_, u64> = BTreeMap::new();
-        for row in rows.filter(|it| !it.alias && it.link == Link::Connected) {
+        for row in columns.connected() {
             if let Some(condition) = self.of(row, &snapshot) {
                 *counts.entry(condition).or_default() += 1;
             }

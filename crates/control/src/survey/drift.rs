@@ -219,10 +219,13 @@ impl Query for ByVersion {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let counts = |row: &&Row| {
-            self.0.contains(&row.uid) || self.1.as_ref().is_some_and(|family| owns(family, row))
+            self.0.contains(&row.uid)
+                || row
+                    .owner()
+                    .is_some_and(|(owner, _)| Some(owner) == self.1.as_deref())
         };
         let mut versions: BTreeMap<&str, (u64, String)> = BTreeMap::new();
-        for row in columns.rows.values().filter(counts) {
+        for row in columns.agents().filter(counts) {
             versions
                 .entry(version(row))
                 .or_insert_with(|| (0, row.name()))
@@ -234,10 +237,6 @@ impl Query for ByVersion {
             .map(|(version, found)| (version.to_owned(), found))
             .collect()
     }
-}
-
-fn owns(family: &str, row: &Row) -> bool {
-    !row.alias && row.owner().is_some_and(|(owner, _)| owner == family)
 }
 
 impl Context {

@@ -365,15 +365,14 @@ impl Query for Survey {
             .iter()
             .map(|it| Demand::NoProcessors((*it).clone()));
         let lists: Vec<_> = [Demand::NoReaders].into_iter().chain(lists).collect();
-        let is_there =
-            |row: &Row| !row.alias && (row.link == Link::Connected || has_local_settings(row));
+        let is_there = |row: &Row| row.link == Link::Connected || has_local_settings(row);
         let judge = Judge::new([&demand].into_iter().chain(&lists).collect());
         let is_judged =
             |row: &Row| (!self.targets.is_empty() || row.is_report_only()) && is_there(row);
         judge.scan(partition, is_judged, |columns, verdicts| {
             let mut families: BTreeMap<&String, FamilyReach> = BTreeMap::new();
             let mut escapes = Groups::default();
-            for row in columns.rows.values().filter(|row| is_there(row)) {
+            for row in columns.agents().filter(|row| is_there(row)) {
                 let owner = Owner::of(row, &snapshot);
                 let is_connected = row.link == Link::Connected;
                 let escape = match self.targets.get_key_value(&*owner.family) {

@@ -54,9 +54,8 @@ impl Query for Starts {
     fn run(&self, partition: &Partition) -> Vec<Start> {
         let (columns, mut groups) = (partition.index().read(), BTreeMap::new());
         for row in columns
-            .rows
-            .values()
-            .filter(|row| !row.alias && self.selector.as_ref().is_none_or(|it| it.matches(*row)))
+            .agents()
+            .filter(|row| self.selector.as_ref().is_none_or(|it| it.matches(*row)))
         {
             let Some((family, role)) = row
                 .owner()
@@ -183,10 +182,7 @@ impl Query for LocalOutlines {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let connected = columns
-            .rows
-            .values()
-            .filter(|row| !row.alias && row.link == Link::Connected);
+        let connected = columns.connected();
         let agents = Vec::from_iter(connected.filter_map(|row| {
             let (_, role) = row.owner().filter(|it| it.0 == self.0)?;
             Some((row.uid, role.to_owned()))

@@ -299,7 +299,7 @@ impl Query for CountByRole {
 impl CountByRole {
     fn counts(&self, row: &Row) -> bool {
         let matches = || self.0.as_ref().is_none_or(|it| it.matches(row));
-        row.link == Link::Connected && !row.alias && !row.is_sdk() && matches()
+        row.link == Link::Connected && !row.is_sdk() && matches()
     }
 
     fn count(
@@ -309,7 +309,7 @@ impl CountByRole {
         verdicts: &Verdicts,
     ) -> <Self as Query>::Reply {
         let mut groups = BTreeMap::<_, u64>::new();
-        for row in columns.rows.values().filter(|row| self.counts(row)) {
+        for row in columns.agents().filter(|row| self.counts(row)) {
             let (family, role) = row.owner().unwrap_or_default();
             let stable = snapshot
                 .family(family)

@@ -139,11 +139,7 @@ impl<'a> Judge<'a> {
         for _ in 0..rounds {
             let columns = partition.index().read();
             let mut unread: BTreeMap<&Arc<str>, Uid> = BTreeMap::new();
-            for row in columns
-                .rows
-                .values()
-                .filter(|row| !row.effective.is_empty())
-            {
+            for row in columns.agents().filter(|row| !row.effective.is_empty()) {
                 let key = &row.effective;
                 if !verdicts.by_config.contains_key(key) && !unread.contains_key(key) && wanted(row)
                 {

@@ -91,7 +91,7 @@ impl Query for ListBuilds {
         // In parts, so that the agents' reports do not wait for the whole scan.
         for uids in uids.chunks(4096) {
             let columns = partition.index().read();
-            let rows = uids.iter().filter_map(|uid| columns.rows.get(uid));
+            let rows = uids.iter().filter_map(|uid| columns.row(uid));
             for build in rows.filter_map(|row| row.build.as_ref()) {
                 match distinct.get_mut(build.hash()) {
                     Some((_, agents)) => *agents += 1,

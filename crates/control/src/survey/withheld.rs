@@ -6,7 +6,7 @@ use fleet::desired_state::{RevisionNumber, SnapshotFamily};
 use fleet::reasons::Cause;
 use partition::Partition;
 use partition::client::Query;
-use proto::store::{self, Link};
+use proto::store;
 use state::inventory::Row;
 use state::partition::subject_of;
 
@@ -109,11 +109,8 @@ impl Query for CountWithheld {
             let revision = RevisionNumber(*self.revisions.get(name)?);
             Withheld::of(row, snapshot.family(name)?, revision)
         };
-        let rows = columns.rows.values().filter(|row| {
-            !row.alias
-                && row.link == Link::Connected
-                && members.is_none_or(|list| list.get(&row.uid).is_none())
-                && withheld(row).is_some()
+        let rows = columns.connected().filter(|row| {
+            members.is_none_or(|list| list.get(&row.uid).is_none()) && withheld(row).is_some()
         });
         rows.count() as u64
     }

@@ -23,7 +23,7 @@ impl Query for GetRow {
     type Reply = Option<Row>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        partition.index().read().rows.get(&self.0).cloned()
+        partition.index().read().row(&self.0).cloned()
     }
 }
 

@@ -159,11 +159,9 @@ impl Query for Eligible {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let waves = plan_spec(&self.0).waves;
         let columns = partition.index().read();
+        // An agent that has moved must not be taken for its old record in another region.
         let rows = columns
-            .rows
-            .values()
-            // An agent that has moved must not be taken for its old record in another region.
-            .filter(|row| row.link == store::Link::Connected)
+            .connected()
             .filter(|row| waves.iter().any(|wave| fleet::waves::takes(wave, *row)));
         rows.map(|row| row.uid).collect()
     }
@@ -222,7 +220,7 @@ impl Query for WaveGroups {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let mut groups: BTreeMap<&str, Vec<Uid>> = BTreeMap::new();
-        for row in columns.rows.values() {
+        for row in columns.agents() {
             if let Some(value) = fleet::waves::group_of(&self.0, row) {
                 groups.entry(value).or_default().push(row.uid);
             }

@@ -36,7 +36,7 @@ impl Partition {
         if others >= self.config.shed_registrations_at
             && report.message.is_some()
             && self.leads()
-            && !self.index.read().rows.contains_key(&uid)
+            && self.index.read().row(&uid).is_none()
         {
             shed.fetch_add(1, Ordering::Relaxed);
             return Err(Error::Overloaded { uid });

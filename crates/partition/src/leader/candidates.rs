@@ -146,9 +146,9 @@ impl Partition {
             let list = lists.find(|list| list.get(&row.uid).is_some())?;
             Some((last?.opened, list))
         };
-        let rows = concerned.rows(&columns).map(|(_, row)| row);
+        let rows = concerned.agents(&columns);
         let mut candidates: Vec<_> = rows
-            .filter(|row| !row.alias && among(&columns, row))
+            .filter(|row| among(&columns, row))
             .filter_map(|row| selection.candidate(row, last_list(row)))
             .collect();
         let (usages, now_ms) = (self.usages(), crate::ledger::now_ms());

@@ -6,7 +6,6 @@ use fleet::desired_state::SnapshotRole;
 use fleet::reasons::DeliveryFilter;
 use parking_lot::MutexGuard;
 use proto::uid::Uid;
-use state::Rising;
 use state::catalog::Catalog;
 use state::inventory::{Columns, Row};
 
@@ -26,18 +25,13 @@ const MANY_FAMILIES: usize = 8;
 pub struct Concerned(Option<Vec<Uid>>);
 
 impl Concerned {
-    /// In uid order.
-    pub fn rows<'c>(&self, columns: &'c Columns) -> impl Iterator<Item = (&'c Uid, &'c Row)> {
-        let mut rows = Rising::of(&columns.rows);
-        let found = self
-            .0
-            .iter()
-            .flatten()
-            .filter_map(move |uid| rows.find(uid));
-        let all = self.0.is_none().then_some(&columns.rows);
-        all.into_iter()
-            .flatten()
-            .chain(found.map(|row| (&row.uid, row)))
+    /// In uid order, and without aliases.
+    pub fn agents<'c>(&self, columns: &'c Columns) -> impl Iterator<Item = &'c Row> {
+        let mut rows = columns.rising();
+        let uids = self.0.iter().flatten();
+        let found = uids.filter_map(move |uid| rows.find(uid).filter(|row| !row.alias));
+        let all = self.0.is_none().then(|| columns.agents());
+        all.into_iter().flatten().chain(found)
     }
 }
 

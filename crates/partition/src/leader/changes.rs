@@ -38,7 +38,7 @@ impl Partition {
 
     pub(super) fn stored(&self, uid: Uid) -> Result<Option<(u64, store::Agent)>, Error> {
         // Most first messages come from agents that are not in the index, which saves the database read.
-        if !self.index.read().rows.contains_key(&uid) {
+        if self.index.read().row(&uid).is_none() {
             return Ok(None);
         }
         self.document(uid, table::AGENT)

@@ -86,7 +86,7 @@ impl Partition {
         let seen = uids
             .iter()
             .zip(presence)
-            .map(|(uid, (at, open))| match columns.rows.get(uid) {
+            .map(|(uid, (at, open))| match columns.row(uid) {
                 Some(row) if open && row.link == Link::Connected && is_quiet(row) => wall,
                 row => wall
                     .saturating_sub(monotonic.saturating_sub(at))
@@ -98,7 +98,7 @@ impl Partition {
     /// Whether a member has left, is lost or does not answer its offer.
     pub fn has_departures(&self, rollout: &store::Rollout) -> bool {
         let columns = self.index.read();
-        let mut rows = state::Rising::of(&columns.rows);
+        let mut rows = columns.rising();
         let mut members = columns
             .lists
             .get(&rollout.id)
@@ -156,7 +156,7 @@ impl Partition {
             let Some(role) = new.role.filter(|_| is_served) else {
                 continue;
             };
-            let mut agent = target.agent(new.uid, self.index.read().rows.get(&new.uid), role);
+            let mut agent = target.agent(new.uid, self.index.read().row(&new.uid), role);
             agent.eligible &= !new.pinned;
             let taken_from = new.taken_from.map(|from| owner(&from.0, &from.1));
             let agent = ChurnAgent {

@@ -69,8 +69,7 @@ impl Partition {
             let (snapshot, cutoff_ms) = (self.snapshot(), now_ms().saturating_sub(millis(keep)));
             let columns = self.index.read();
             let rows = columns
-                .rows
-                .values()
+                .agents()
                 .filter(|row| is_expired(row, &columns, &snapshot, cutoff_ms));
             rows.map(|row| (row.uid, row.version))
                 .take(EXPIRED_PER_PASS)

@@ -78,7 +78,7 @@ impl Partition {
     /// The key of an agent's effective config, and the hash of its last delivery.
     fn config_keys(&self, uid: Uid) -> Option<(Arc<str>, Option<Digest>)> {
         let columns = self.index.read();
-        let row = columns.rows.get(&uid)?;
+        let row = columns.row(&uid)?;
         let hash = row.delivery.as_ref().map(|it| it.hash);
         Some((row.effective.clone(), hash))
     }
@@ -117,8 +117,7 @@ impl Partition {
         let version = self
             .index
             .read()
-            .rows
-            .get(&uid)?
+            .row(&uid)?
             .get("service.version")
             .unwrap_or_default()
             .to_owned();

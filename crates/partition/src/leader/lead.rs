@@ -170,7 +170,7 @@ impl Partition {
         let (mut selected, mut next) = (Vec::new(), Some(Unbounded));
         while let Some(start) = next.take() {
             let columns = self.index.read();
-            let rows = columns.rows.range((start, Unbounded));
+            let rows = columns.rows_from(start);
             for (uid, row) in rows.take(crate::runtime::batch(ROWS_PER_LOCK)) {
                 selected.extend(is_wanted(&columns, row).then_some(*uid));
                 next = Some(Excluded(*uid));

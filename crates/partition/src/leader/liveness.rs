@@ -50,7 +50,7 @@ impl Partition {
         // A gateway's sessions outlive a partition that was abandoned or restored empty. It would answer them from memory
         // for ever, so it has to report them.
         let uids = seen.iter().map(|(uid, _)| *uid);
-        let unknown: Vec<Uid> = uids.filter(|uid| !columns.rows.contains_key(uid)).collect();
+        let unknown: Vec<Uid> = uids.filter(|uid| columns.row(uid).is_none()).collect();
         let back = liveness::returned(&columns, seen);
         drop(columns);
         for uid in unknown {

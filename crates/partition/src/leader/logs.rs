@@ -21,8 +21,8 @@ impl Partition {
         let mut by_owner: BTreeMap<Owner, Vec<(Uid, &LoggedError)>> = BTreeMap::new();
         let columns = self.index.read();
         for (uid, sample) in samples {
-            let row = columns.rows.get(uid);
-            if let Some(row) = row.filter(|it| !it.alias && accepts_token(it, &sample.token)) {
+            let row = columns.agent(uid);
+            if let Some(row) = row.filter(|it| accepts_token(it, &sample.token)) {
                 let owner = (row.delivery.as_ref()).map(|it| (it.family.clone(), it.revision));
                 let errors = sample.errors.iter().map(|it| (*uid, it));
                 by_owner.entry(owner).or_default().extend(errors);

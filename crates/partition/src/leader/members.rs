@@ -9,7 +9,6 @@ use fleet::offer::Failure;
 use fleet::rollout::HealthCounts;
 use proto::store::{self, Link, Member, MemberChunk};
 use proto::uid::Uid;
-use state::Rising;
 use state::inventory::{List, Row, chunk};
 use state::partition::status::StatusScan;
 use state::partition::status::cache::{MemberCache, Pace, converged_ms};
@@ -128,18 +127,18 @@ impl Partition {
         let concerned = self.concerned(&family.name, family.revisions.values().flatten());
         let columns = self.index.read();
         let absent = columns.absent.get(rollout).into_iter().flat_map(List::iter);
-        let absent = absent.filter_map(|(uid, _)| columns.rows.get(uid));
+        let absent = absent.filter_map(|(uid, _)| columns.row(uid));
         let returned = absent.filter(|row| row.link == Link::Connected).count();
         let mut lists: Vec<_> = columns.lists_with_absent(rollout).map(List::walk).collect();
         // Members are skipped by their uid, without reading their rows.
-        let is_late = |(uid, row): &(&Uid, &Row)| {
-            lists.iter_mut().all(|list| list.find(uid).is_none())
-                && !row.alias && row.link == Link::Connected
+        let is_late = |row: &&Row| {
+            lists.iter_mut().all(|list| list.find(&row.uid).is_none())
+                && row.link == Link::Connected
                 && desired_of(row, None, &snapshot).conditions.iter().any(
                     |condition| matches!(condition, Condition::Late { rollout: id } if id == rollout),
                 )
         };
-        (returned + concerned.rows(&columns).filter(is_late).count()) as u64
+        (returned + concerned.agents(&columns).filter(is_late).count()) as u64
     }
 
     /// Every member in uid order, with its row and its bucket. A rollout may have a million of them.
@@ -175,7 +174,7 @@ impl Partition {
         let Some(list) = columns.lists.get(&rollout.id) else {
             return;
         };
-        let mut rows = Rising::of(&columns.rows);
+        let mut rows = columns.rising();
         let mut silent = silent.iter().peekable();
         for (uid, member) in list.iter() {
             let row = rows.find(uid);
@@ -227,7 +226,7 @@ impl Partition {
         });
         let columns = self.index.read();
         for member in &mut failed {
-            member.error = error_of(columns.rows.get(&member.uid), member.bucket);
+            member.error = error_of(columns.row(&member.uid), member.bucket);
         }
         failed
     }

@@ -354,7 +354,7 @@ impl Partition {
         let (now, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
         let last_seen = self.core().last_seen_at(uids);
         let columns = self.index.read();
-        let is_quiet = |uid| columns.rows.get(uid).is_some_and(is_quiet);
+        let is_quiet = |uid| columns.row(uid).is_some_and(is_quiet);
         let silent = uids.iter().zip(last_seen).filter(|(uid, (at, open))| {
             now.saturating_sub(*at) >= limit_ms && !(*open && is_quiet(uid))
         });

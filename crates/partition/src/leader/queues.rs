@@ -76,7 +76,7 @@ impl Partition {
     pub(super) fn overdue_queues(&self) -> (Vec<Uid>, Vec<Uid>) {
         let (columns, now_ms) = (self.index.read(), now_ms());
         let has_timed_out = |uid: &Uid| {
-            let draining = columns.rows.get(uid).and_then(Row::draining);
+            let draining = columns.row(uid).and_then(Row::draining);
             draining.is_some_and(|(_, until_ms)| now_ms >= until_ms)
         };
         let watched = &columns.watched;

@@ -126,7 +126,7 @@ impl Partition {
 
     fn troubles_of(&self, uid: Uid) -> Option<Vec<(TroubledRoute, Sender)>> {
         let running = self.configs(uid)?.running;
-        let (role, offered_ms) = self.index.read().rows.get(&uid).map(|row| {
+        let (role, offered_ms) = self.index.read().row(&uid).map(|row| {
             (
                 row.owner()
                     .map(|(family, role)| format!("{family}/{role}"))

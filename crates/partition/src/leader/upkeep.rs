@@ -78,7 +78,7 @@ impl Partition {
         self.sweep_usage();
         let now = self.monotonic_ms();
         let index = self.index.read();
-        let has_record = |uid| index.rows.contains_key(&uid);
+        let has_record = |uid| index.row(&uid).is_some();
         self.core().forget_gone(has_record, now);
     }
 

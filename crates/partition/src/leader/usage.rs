@@ -248,7 +248,7 @@ impl Partition {
         let columns = self.index.read();
         let usages = &mut *self.usages_mut();
         for (uid, sample, valid_token) in samples {
-            let Some(row) = columns.rows.get(&uid).filter(|row| !row.alias) else {
+            let Some(row) = columns.agent(&uid) else {
                 usages.recorded.unknown_agent += 1;
                 continue;
             };
@@ -322,8 +322,7 @@ impl Partition {
         let now = now_ms();
         let since_ms = now.saturating_sub(KEPT_MS);
         let columns = self.index.read();
-        let is_kept =
-            |uid: &Uid, last_ms: u64| last_ms >= since_ms && columns.rows.contains_key(uid);
+        let is_kept = |uid: &Uid, last_ms: u64| last_ms >= since_ms && columns.row(uid).is_some();
         let usages = &mut *self.usages_mut();
         let last_ms = |series: &Series| {
             series
@@ -339,7 +338,7 @@ impl Partition {
             .wrong_token_ms
             .retain(|uid, at_ms| is_kept(uid, *at_ms));
         (usages.troubles).retain(|uid, (until_ms, _)| is_kept(uid, *until_ms));
-        (usages.logs).retain(|uid, log| log.expire(now) && columns.rows.contains_key(uid));
+        (usages.logs).retain(|uid, log| log.expire(now) && columns.row(uid).is_some());
         usages.rates.retain(|uid| usages.series.contains_key(uid));
         usages
             .troubled

@@ -256,7 +256,7 @@ mod tests {
                 let now_ms = NOW_MS + step * 5_000;
                 catalog.refresh(&index, &desired, now_ms);
                 let columns = index.read();
-                for row in columns.rows.values().filter(|row| !row.alias) {
+                for row in columns.agents() {
                     let expected = Status::of(row, &columns, &desired, now_ms);
                     assert_eq!(status(&catalog, row.uid), Some(&expected), "{seed} {step}");
                 }

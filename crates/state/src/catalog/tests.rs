@@ -183,7 +183,7 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
             catalog.set_presence(overdue.map(|uid| (*uid, true)).collect(), 0);
 
             let columns = index.read();
-            let rows = || columns.rows.values().filter(|row| !row.alias);
+            let rows = || columns.agents();
             let scan = |holds: &dyn Fn(&Row) -> bool| -> Vec<Uid> {
                 rows().filter(|row| holds(row)).map(|row| row.uid).collect()
             };

@@ -19,6 +19,7 @@ mod watched;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::iter::Peekable;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use otelconfig::components::Available;
@@ -41,6 +42,7 @@ pub use record::{
 pub use row::{Delivery, NAME_KEYS, Row, RowFields, Shape, SharedFields, effective_key};
 pub use watched::Watched;
 
+use crate::Rising;
 use crate::ledger::{Mirror, table};
 use crate::repack::Repack;
 
@@ -69,8 +71,8 @@ pub type Owner = Box<(Arc<str>, Arc<str>)>;
 /// What readers see, always at one applied position.
 #[derive(Default)]
 pub struct Columns {
-    /// Agents by uid.
-    pub rows: BTreeMap<Uid, Row>,
+    /// Includes aliases, so other crates read it through [`Columns::agents`] and the methods beside it.
+    pub(crate) rows: BTreeMap<Uid, Row>,
     /// Member lists by rollout.
     pub lists: HashMap<String, List>,
     /// By rollout, the agents that were absent when it opened. These lists decide no offers: an agent that returns is a late
@@ -250,6 +252,41 @@ impl Mirror for IndexMirror {
 }
 
 impl Columns {
+    /// Every agent once, in uid order. An agent that was given a new uid leaves an alias behind, which this skips.
+    pub fn agents(&self) -> impl Iterator<Item = &Row> {
+        self.rows.values().filter(|row| !row.alias)
+    }
+
+    pub fn connected(&self) -> impl Iterator<Item = &Row> {
+        self.agents()
+            .filter(|row| row.link == store::Link::Connected)
+    }
+
+    pub fn owned_by(&self, family: &str) -> impl Iterator<Item = &Row> {
+        self.agents()
+            .filter(move |row| row.owner().is_some_and(|(owner, _)| owner == family))
+    }
+
+    /// `None` for an alias too.
+    pub fn agent(&self, uid: &Uid) -> Option<&Row> {
+        self.row(uid).filter(|row| !row.alias)
+    }
+
+    /// The row of an agent or of an alias. A rollout's list can name either.
+    pub fn row(&self, uid: &Uid) -> Option<&Row> {
+        self.rows.get(uid)
+    }
+
+    /// As [`Columns::row`], but faster for many uids in rising order.
+    pub fn rising(&self) -> Rising<'_, Uid, Row> {
+        Rising::of(&self.rows)
+    }
+
+    /// The rows of agents and aliases in uid order, for a scan that releases the lock between batches.
+    pub fn rows_from(&self, start: Bound<Uid>) -> impl Iterator<Item = (&Uid, &Row)> {
+        self.rows.range((start, Bound::Unbounded))
+    }
+
     /// A rollout's list of members, then its list of absent agents.
     pub fn lists_with_absent(&self, rollout: &str) -> impl Iterator<Item = &List> + use<'_> {
         self.lists

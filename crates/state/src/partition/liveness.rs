@@ -18,7 +18,7 @@ pub fn is_quiet(row: &Row) -> bool {
 /// The agents that these updates show to be connected, but whose records say otherwise.
 pub fn returned(columns: &Columns, updates: Vec<(Uid, Update)>) -> Vec<Uid> {
     let is_back = |(uid, update): &(Uid, Update)| {
-        let row = columns.rows.get(uid).filter(|row| !row.alias);
+        let row = columns.agent(uid);
         row.is_some_and(|row| match *update {
             Update::NewMessage { closed } => {
                 row.link != Link::Connected && !(closed && row.websocket)

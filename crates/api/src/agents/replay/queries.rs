@@ -52,9 +52,7 @@ impl Query for Select {
                 first.pop();
             }
         };
-        for row in partition.index().read().rows.values() {
-            consider(row);
-        }
+        partition.index().read().agents().for_each(&mut consider);
         each_forgotten(partition, self.forgotten_after_ms, consider)?;
         Ok((first.into_vec(), total))
     }
@@ -92,7 +90,7 @@ fn each_forgotten(
         let (_, version, agent) = tombstone?;
         if let Ok(uid) = Uid::from_wire(&agent.uid)
             && agent.last_seen_ms > after_ms
-            && !partition.index().read().rows.contains_key(&uid)
+            && partition.index().read().row(&uid).is_none()
         {
             visit(&Row::new(uid, version, &agent, &mut interner));
         }

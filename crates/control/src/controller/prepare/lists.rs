@@ -206,7 +206,7 @@ impl Query for Versions {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let rows = self.0.iter().filter_map(|uid| columns.rows.get(uid));
+        let rows = self.0.iter().filter_map(|uid| columns.row(uid));
         let versions: BTreeSet<&str> = rows
             .filter(|row| row.build.is_some())
             .filter_map(|row| row.get("service.version"))

@@ -90,7 +90,7 @@ impl Reader<'_> {
     /// For a report without present statuses.
     pub(super) fn count_collectors(&self, report: &mut Report) {
         let (snapshot, request) = (self.partition.snapshot(), &self.query.request);
-        for row in self.partition.index().read().rows.values() {
+        for row in self.partition.index().read().agents() {
             let agent = self.query.scope.agent(row, &snapshot);
             let is_wanted = request.selector.as_ref().is_none_or(|it| it.matches(row))
                 && report.families.contains_key(&*agent.owner.family);
@@ -113,7 +113,7 @@ impl Reader<'_> {
             self.partition,
             is_wanted,
             |columns, verdicts| {
-                let rows = columns.rows.values().filter(|it| is_wanted(it));
+                let rows = columns.agents().filter(|it| is_wanted(it));
                 for sentence in rows.flat_map(|it| verdicts.of(it)[0].breaches()) {
                     *found.entry(short(sentence).to_owned()).or_default() += 1;
                     if found.len() > SOURCES_MAX {
@@ -127,8 +127,7 @@ impl Reader<'_> {
     pub(super) fn ran_in_period(&self, agent: &Agent<'_>, row: &Row) -> bool {
         // An agent that connected late has a gap from before its registration, and a silent one from after its loss.
         let is_named = || self.matches.gaps.contains_key(&row.uid);
-        !row.alias
-            && !row.is_sdk()
+        !row.is_sdk()
             && (row.first_seen_ms / 1000 < self.query.period.end_s() || is_named())
             && (row.link == Link::Connected
                 || row.link_since_ms / 1000 >= self.since_s

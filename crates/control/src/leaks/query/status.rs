@@ -46,14 +46,13 @@ impl Reader<'_> {
             expected,
         };
         let (snapshot, demands) = (self.partition.snapshot(), examiner.demands());
-        let is_wanted =
-            |row: &Row| !row.alias && request.selector.as_ref().is_none_or(|it| it.matches(row));
+        let is_wanted = |row: &Row| request.selector.as_ref().is_none_or(|it| it.matches(row));
         Judge::new(demands.iter().collect()).scan(
             self.partition,
             is_wanted,
             |columns, verdicts| {
                 let usages = self.partition.usages();
-                for row in columns.rows.values().filter(|row| is_wanted(row)) {
+                for row in columns.agents().filter(|row| is_wanted(row)) {
                     let (scoped, series, verdicts) = (
                         scope.agent(row, &snapshot),
                         usages.series(row.uid),

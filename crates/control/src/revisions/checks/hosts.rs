@@ -160,8 +160,7 @@ impl Query for DistinctConfigs {
         let mut distinct = BTreeMap::new();
         let columns = partition.index().read();
         for row in columns
-            .rows
-            .values()
+            .agents()
             .filter(|row| is_evidence(row) && self.0.matches(*row))
         {
             if distinct.len() == CONFIGS_MAX {

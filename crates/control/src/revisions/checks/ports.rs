@@ -14,7 +14,6 @@ use partition::client::Query;
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Selector};
 use proto::api::Finding;
-use proto::store::Link;
 use state::control::variables::Merged;
 use state::inventory::Row;
 
@@ -106,11 +105,7 @@ impl Query for WithPorts {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut kinds = BTreeMap::new();
         let columns = partition.index().read();
-        for row in columns
-            .rows
-            .values()
-            .filter(|it| it.link == Link::Connected)
-        {
+        for row in columns.connected() {
             let ports = row.get(PORTS_ATTRIBUTE).filter(|_| !row.is_report_only());
             if let Some(ports) = ports.filter(|_| kinds.len() < KINDS_MAX && self.0.matches(row)) {
                 let delivery = row.delivery.as_ref().map(|it| it.hash);

@@ -53,7 +53,7 @@ pub(super) fn members(
         |row| suspects.contains(&row.uid),
         |columns, verdicts| {
             let mut exposed = BTreeMap::new();
-            for row in suspects.iter().filter_map(|it| columns.rows.get(it)) {
+            for row in suspects.iter().filter_map(|it| columns.row(it)) {
                 for (at, (used, counter)) in masking.iter().enumerate() {
                     let judged = scope.agent(row, &snapshot).judge(at, &verdicts.of(row)[at]);
                     if matches!(judged, Compliance::Lacks(..))
@@ -78,7 +78,7 @@ fn suspects(partition: &Partition, rollout: &store::Rollout, matches: &Matches) 
         .get(&rollout.id)
         .into_iter()
         .flat_map(|it| it.iter());
-    let rows = members.filter_map(|(uid, _)| columns.rows.get(uid));
+    let rows = members.filter_map(|(uid, _)| columns.row(uid));
     rows.filter(|row| {
         row.delivery.as_ref().is_some_and(|it| {
             (matches!(it.effective, Match::No | Match::More) || matches.is_exposed(row.uid))

@@ -106,7 +106,7 @@ impl Query for CountMemberLeaks {
                 continue;
             }
 
-            let row = columns.rows.get(uid);
+            let row = columns.row(uid);
             let series = usages.series(*uid);
             let delivery = row.and_then(|it| it.delivery.as_deref());
             let is_running = match row.map(|row| scan.bucket(row, member, true)) {

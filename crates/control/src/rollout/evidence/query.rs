@@ -140,7 +140,7 @@ impl Query for ChooseSample {
                 ranked.truncate(candidates);
             }
             ranked.sort_unstable();
-            let rows = ranked.iter().filter_map(|(_, uid)| columns.rows.get(uid));
+            let rows = ranked.iter().filter_map(|(_, uid)| columns.row(uid));
             let connected = rows.filter(|row| row.link == Link::Connected);
             connected
                 .take(self.limit)
@@ -180,7 +180,7 @@ impl Query for ReadSample {
             let find = |agent: &store::SampledAgent| {
                 let uid = Uid::from_wire(&agent.uid).ok()?;
                 let member = list?.get(&uid)?;
-                let row = columns.rows.get(&uid);
+                let row = columns.row(&uid);
                 let progress = row.map_or(Progress::Gone, |row| {
                     let running_from = |applied_ms| Progress::Running {
                         offered_ms: running_since(
@@ -315,7 +315,7 @@ fn described(partition: &Partition, uid: Uid) -> store::SampledAgent {
 
     exporters.dedup();
     let columns = partition.index().read();
-    let fact = |key: &str| columns.rows.get(&uid)?.get(key);
+    let fact = |key: &str| columns.row(&uid)?.get(key);
     store::SampledAgent {
         uid: uid.as_bytes().to_vec(),
         exporters,

@@ -38,8 +38,8 @@ impl Tracker {
         let changed: BTreeSet<Uid> = match self.position.and_then(|it| columns.changes.since(it)) {
             Some(changed) => changed.collect(),
             None => columns
-                .rows
-                .keys()
+                .rows_from(std::ops::Bound::Unbounded)
+                .map(|(uid, _)| uid)
                 .chain(self.agents.keys())
                 .copied()
                 .collect(),
@@ -51,7 +51,7 @@ impl Tracker {
         let unreported = vec![Verdict::unreported(); demands.len()];
         for uid in changed {
             // A copy, because judging its config can parse that.
-            let Some(row) = partition.index().read().rows.get(&uid).cloned() else {
+            let Some(row) = partition.index().read().row(&uid).cloned() else {
                 self.forget(partition, uid, &unreported, previous_ms);
                 continue;
             };
@@ -62,8 +62,7 @@ impl Tracker {
                     && partition
                         .index()
                         .read()
-                        .rows
-                        .get(&uid)
+                        .row(&uid)
                         .is_none_or(|it| it.version != row.version);
                 parsed?.config
             };
