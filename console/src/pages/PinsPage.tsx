@@ -12,7 +12,7 @@ import { windowStatus } from '../model/status'
 import { Action } from '../ui/Action'
 import { Badge } from '../ui/Badge'
 import { DataTable, type Column } from '../ui/DataTable'
-import { Select, TextField } from '../ui/fields'
+import { Checkbox, Select, TextField } from '../ui/fields'
 import { useDebounced, useUrlState } from '../ui/hooks'
 import { Loaded } from '../ui/Loaded'
 import { Empty } from '../ui/Notice'
@@ -92,6 +92,7 @@ export default function PinsPage() {
               reason: value('reason'),
               owner: value('owner'),
               untilMs: parseUtc(value('until')),
+              unmasked: value('unmasked') !== '',
               idempotencyKey,
             })
             return `Set the pin ${name}.`
@@ -139,6 +140,7 @@ function PinFields() {
           pattern="\d{1,18}"
         />
       </div>
+      <Checkbox label="Allow an unmasked revision" name="unmasked" />
       <Select
         label="Target"
         value={target}

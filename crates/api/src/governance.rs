@@ -97,9 +97,8 @@ impl GovernanceService for Api {
                 )));
             }
         };
-        if is_team {
-            pins::check_overlays(&self.node.control.read(), request, &target).map_err(status)?;
-        }
+        pins::check_overlays(&self.node.control.read(), request, &target, is_team)
+            .map_err(status)?;
         let pin = pins::set(&self.node, request, &target, &actor, teams::team_of).await;
         Ok(Response::new(self.pin_view(&pin.map_err(status)?)))
     }

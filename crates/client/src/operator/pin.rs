@@ -67,6 +67,9 @@ pub struct SetArgs {
     /// Person or team responsible for the pin [default: you]
     #[arg(long, default_value = "", hide_default_value = true)]
     owner: String,
+    /// Allow a revision that lacks masking that the stable one has
+    #[arg(long)]
+    unmasked: bool,
     #[command(flatten)]
     ends: Ends,
 }
@@ -143,6 +146,7 @@ fn request(args: SetArgs, now_ms: u64) -> Result<api::SetPinRequest, Failure> {
         revision: args.revision,
         reason: args.reason,
         owner: args.owner,
+        unmasked: args.unmasked,
         until_ms: args.ends.at_ms(now_ms, now_ms),
         idempotency_key: idempotency_key(),
     })

@@ -186,6 +186,9 @@ pub enum Refused {
     #[error("pin {0}: {1} has other overlays than the stable revision: pin agents to the stable revision, or ask an operator \
              whose role is not limited to a team. An existing pin can be shortened, but not extended")]
     PinDropsOverlay(String, RevisionName),
+    #[error("pin {pin}: {revision} lacks the current masking of overlay {overlay}, so its agents would export sensitive \
+             data: pin them to a revision that has it, or allow an unmasked revision (`--unmasked`)")]
+    PinUnmasks { pin: String, revision: RevisionName, overlay: String },
 
     // Starting a rollout from an apply.
     #[error("rollout {id} was {state} by an operator: check the cause, then replace it with `muster rollout start {family} \

@@ -71,12 +71,13 @@ pub async fn set(
     .await
 }
 
-/// For a team's role: a pin must not keep agents from their family's overlays. One that an overlay's rollout has overtaken
-/// can still be shortened.
+/// A team's pin must not keep agents from their family's overlays. Any other pin keeps them from masking only if the request
+/// says so. A pin that an overlay's rollout has overtaken can still be shortened.
 pub fn check_overlays(
     documents: &Documents,
     request: &SetPinRequest,
     target: &PinTarget,
+    is_team: bool,
 ) -> Result<(), Refused> {
     let key = (request.family.clone(), request.revision);
     let Some(pinned) = documents.revisions.get(&key).map(|it| &*it.value) else {
@@ -87,14 +88,24 @@ pub fn check_overlays(
     let shortens = existing.and_then(control::pin).is_some_and(|it| {
         (&it.held.family, it.held.revision.0, &it.held.target) == (&key.0, key.1, target)
     });
+
     let mut change = Change::of_move(documents, &request.family, pinned);
     (change.exempt.returns, change.exempt.overlays) = (true, shortens);
-    match authority::missing(documents, &change).is_empty() {
-        true => Ok(()),
-        false => Err(Refused::PinDropsOverlay(
+    if is_team && !authority::missing(documents, &change).is_empty() {
+        return Err(Refused::PinDropsOverlay(
             request.name.clone(),
             pinned.into(),
-        )),
+        ));
+    }
+
+    let stable = documents.stable_revision(&request.family);
+    match stable.and_then(|it| documents.masking_beyond(it, pinned)) {
+        Some(lacking) if !shortens && !request.unmasked => Err(Refused::PinUnmasks {
+            pin: request.name.clone(),
+            revision: pinned.into(),
+            overlay: lacking.name.clone(),
+        }),
+        _ => Ok(()),
     }
 }
 

@@ -65,6 +65,16 @@ impl Documents {
         uses(revision).iter().filter_map(counter).collect()
     }
 
+    /// The first masking overlay of `revision` that `other` lacks, or has in another version.
+    pub fn masking_beyond<'r>(
+        &self,
+        revision: &'r store::Revision,
+        other: &store::Revision,
+    ) -> Option<&'r store::OverlayUse> {
+        let mut masking = self.masking(revision).into_iter().map(|(used, _)| used);
+        masking.find(|used| !uses(other).contains(used))
+    }
+
     /// `None` if the family is not active.
     pub fn stable_revision(&self, family: &str) -> Option<&store::Revision> {
         let stable = self.families.get(family)?.value.stable;

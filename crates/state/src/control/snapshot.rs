@@ -382,15 +382,9 @@ pub(super) fn needs_of(stored: &BTreeMap<String, store::ConfigFile>) -> Arc<Used
 
 /// Whether it is a family's part of an overlay's rollout, and brings masking that the stable revision lacks.
 fn brings_masking(documents: &Documents, stored: &store::Rollout) -> bool {
-    let masking = |number| {
-        let revision = documents.revision(&stored.family, number);
-        revision.map_or(vec![], |it| documents.masking(&it.value))
-    };
-    if stored.parent.is_empty() {
-        return false;
-    }
-    let before = masking(stored.from);
-    masking(stored.to).iter().any(|it| !before.contains(it))
+    let revision = |number| Some(&*documents.revision(&stored.family, number)?.value);
+    let brought = || documents.masking_beyond(revision(stored.to)?, revision(stored.from)?);
+    !stored.parent.is_empty() && brought().is_some()
 }
 
 fn snapshot_rollout(documents: &Documents, stored: &store::Rollout) -> SnapshotRollout {

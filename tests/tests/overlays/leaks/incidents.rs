@@ -158,16 +158,31 @@ async fn an_agent_without_counts_has_a_condition_and_stays_protected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pin_to_weaker_rules_is_one_exposure() {
+async fn a_pin_to_weaker_rules_must_be_allowed_and_is_one_exposure() {
     let scene = scene(&[]).await;
     for patterns in ["[email], allow: {keys: [sender]}", "[email]"] {
         scene.apply(&sensitive("mask", "").replace("[email]", patterns));
         complete(&scene, SENSITIVE).await;
     }
-    scene.cli.ok(&words(
-        "pin set old --family web --agent agent-000001 --revision 2 --reason test --for 1h",
-    ));
+    let pin = "pin set old --family web --reason test";
+    for revision in ["--revision 1", "--revision 2"] {
+        for target in ["--agent agent-000001", "-l role=web"] {
+            let refused = run(&scene, &format!("{pin} {target} {revision} --for 1h"));
+            assert!(
+                refused.0 != 0
+                    && refused
+                        .1
+                        .contains("lacks the current masking of overlay pii"),
+                "{refused:?}"
+            );
+        }
+    }
+
+    let pin = format!("{pin} --agent agent-000001 --revision 2");
+    scene.cli.ok(&words(&format!("{pin} --for 1h --unmasked")));
     until(&scene, "leaks", "exposed-pinned-").await;
+    // Shortening the pin exposes nothing more.
+    scene.cli.ok(&words(&format!("{pin} --for 30m")));
 
     let incidents = report(&scene, "")["verdict"]["incidents"].take();
     assert_eq!(incidents.as_array().unwrap().len(), 1, "{incidents:#}");
