@@ -352,10 +352,6 @@ fn a_good_config_completes_and_an_outdated_host_keeps_working_and_is_named() {
 fn own_metrics_use_the_token_and_private_ca_and_keep_port_8888() {
     // In a network of its own, where port 8888 is free.
     in_own_network(async {
-        let loopback = std::process::Command::new("ip")
-            .args(["link", "set", "lo", "up"])
-            .status();
-        assert!(loopback.unwrap().success());
         let site = Site::start(Options {
             agents: 1,
             secure: true,

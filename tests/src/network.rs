@@ -1,7 +1,7 @@
 //! A network of its own: each process in a network namespace, all of them on one bridge, any of them cut off from any other
 //! in either direction.
 //!
-//! Everything lives in a namespace that the test makes for itself, so that nothing outside is touched and nothing is left:
+//! Everything lives in the test's own namespace, so that nothing outside is touched and nothing is left:
 //! a namespace ends with its last process. A word that is not to arrive meets a route that swallows it, so the way from A
 //! to B can be cut while the way from B to A is open.
 
@@ -19,55 +19,17 @@ use crate::process::{Signal, signal};
 use crate::server::binary;
 use crate::shim;
 
-/// Set in the process that runs in the namespace.
-const INSIDE: &str = "MUSTER_TEST_NETWORK";
-
-/// Runs the test that this is called from again, in a network namespace of its own, where `inside` is what it does.
+/// Runs a test that changes its network or its mounts.
 ///
 /// # Panics
 ///
-/// If the test fails, or if this machine allows no network namespaces.
-pub fn in_own_network<F: Future<Output = ()>>(inside: F) {
-    if std::env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        runtime.block_on(inside);
-        return;
-    }
-    // An async block is named after its function: `crate::module::test::{{closure}}`.
-    let (_crate, path) = std::any::type_name::<F>().split_once("::").unwrap();
-    let name = path.trim_end_matches("::{{closure}}");
-    let root = rustix::process::geteuid().is_root();
-    let user: &[&str] = if root {
-        &[]
-    } else {
-        &["--user", "--map-root-user"]
-    };
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args(user).args(["--net", "--mount"]);
-        command
-    };
-    let allowed = unshare().arg("true").status().is_ok_and(|s| s.success());
+/// If the process is not in the namespaces that `scripts/own-network` makes, since it would change the machine.
+pub fn in_own_network(test: impl Future<Output = ()>) {
     assert!(
-        allowed,
-        "this machine allows no network namespaces (`unshare --net true` fails): `make test MUSTER_TEST_WITHOUT_NETWORK=1` skips these tests"
+        std::env::var_os("MUSTER_TEST_NETWORK").is_some(),
+        "this test needs its own namespaces: run it with `make`, or under `scripts/own-network`"
     );
-    let ran = unshare()
-        .arg(std::env::current_exe().unwrap())
-        .args(["--exact", name, "--nocapture"])
-        .env(INSIDE, "1")
-        .env("MUSTER_BIN", binary())
-        .output()
-        .unwrap();
-    let (said, errors) = (
-        String::from_utf8_lossy(&ran.stdout),
-        String::from_utf8_lossy(&ran.stderr),
-    );
-    assert!(
-        ran.status.success() && said.contains("1 passed"),
-        "{name} failed in its network: {}\n{said}\n{errors}",
-        ran.status
-    );
+    tokio::runtime::Runtime::new().unwrap().block_on(test);
 }
 
 /// The bridge, and who is on it. Dropping it kills every process.
@@ -106,7 +68,6 @@ impl Network {
     }
 
     fn over(bad: Option<BadCables>) -> Self {
-        ip(&["link", "set", "lo", "up"]);
         ip(&["link", "add", "bridge", "type", "bridge"]);
         ip(&["addr", "add", "10.77.0.254/24", "dev", "bridge"]);
         ip(&["link", "set", "bridge", "up"]);
@@ -129,7 +90,7 @@ impl Network {
     fn cabled(cable: Cable, wan_ms: u8) -> Self {
         assert!(
             Path::new("/dev/net/tun").exists(),
-            "this machine has no /dev/net/tun: `make test MUSTER_TEST_WITHOUT_NETWORK=1` skips these tests"
+            "this machine has no /dev/net/tun"
         );
         let directory = tempfile::tempdir().unwrap();
         shim::program("cable", directory.path());

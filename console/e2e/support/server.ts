@@ -18,13 +18,14 @@ export const OFTEN = { intervals: [100] }
 
 const usedPorts = new Set<number>()
 
-/**
- * Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts, and above
- * the range of `free_address` in the Rust tests, which run at the same time.
- */
+// Each worker has a range of its own, since a port is not bound while its server starts or restarts.
+const PORTS_PER_WORKER = 2_000
+const FIRST_PORT = 10_000 + Number(process.env.TEST_PARALLEL_INDEX ?? 0) * PORTS_PER_WORKER
+
+/** Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts. */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = randomInt(22_000, 32_000)
+    const port = randomInt(FIRST_PORT, FIRST_PORT + PORTS_PER_WORKER)
     if (usedPorts.has(port)) continue
     usedPorts.add(port)
 

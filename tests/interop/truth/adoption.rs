@@ -1,7 +1,6 @@
 //! Ten configs deliver the same data at every step of adoption. Each test has its own network, so collectors keep their default ports.
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -154,13 +153,6 @@ fn case(name: &str) -> (String, Vec<String>) {
 }
 
 async fn adopt(name: &str, collector: &str, supervisors: &Path, version: &str) {
-    assert!(
-        Command::new("ip")
-            .args(["link", "set", "lo", "up"])
-            .status()
-            .unwrap()
-            .success()
-    );
     let (config, shows) = case(name);
     let (host, collector) = (
         Host::new(shows).await,

@@ -195,10 +195,6 @@ fn a_long_outage_leaves_room_on_a_small_volume_for_urgent_masking() {
 
 fn outage_on_a_small_volume() {
     const VOLUME_BYTES: u64 = 6 << 20;
-    let up = Command::new("ip")
-        .args(["link", "set", "lo", "up"])
-        .status();
-    assert!(up.unwrap().success());
     let mut company = Company::new();
     let volume = company.site.home.directory("host/storage");
     let mut mount = Command::new("mount");

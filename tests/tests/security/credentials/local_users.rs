@@ -3,7 +3,6 @@
 
 use std::io::Write;
 use std::net::SocketAddr;
-use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -19,10 +18,13 @@ const NOBODY: u32 = 65_534;
 const GET_CALLER: &str = "POST /muster.v1.AdminService/GetCaller";
 const JSON: &str = "content-type: application/json";
 
+/// Whether this process can become another user. Root of a user namespace cannot, since only its own ID is mapped.
 fn is_root() -> bool {
-    let is_root = std::fs::metadata("/proc/self").unwrap().uid() == 0;
+    let is_root = Command::new("true").uid(NOBODY).status().is_ok();
     if !is_root {
-        eprintln!("skipped: only root can connect as another user");
+        let reason = "only root can connect as another user";
+        assert!(std::env::var_os("CI").is_none(), "{reason}");
+        eprintln!("skipped: {reason}");
     }
     is_root
 }
