@@ -17,7 +17,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228 fe1f2a65
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth applications mutants polling newest-supervisor newest-collector relay upgrade console console-unit console-e2e console-collectors examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist smoke interop truth applications mutants polling newest-collector relay upgrade console console-unit console-e2e console-collectors examples processor kubernetes lint advisories simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -81,12 +81,16 @@ test-system: test-server ## test servers and clusters as real processes, with fa
 test-sim: setup ## run the scenarios, and each simulation on its first seeds
 	@scripts/test sim $(TESTS)
 
-test-full: test-server ## run the slow tests, and one test of each kind of fault on the default timers
+test-full: test-server ## run the slow tests, and the faults of a cluster on the default timers
 	@scripts/test full $(TESTS)
 
 test-dist: dist test-server ## install the release's files and use them, and try `cargo install`; needs root
 	@scripts/setup test-dist
 	@scripts/test-dist
+
+smoke: test-server ## take real Supervisors and collectors through the main paths
+	@scripts/setup interop
+	@scripts/test smoke $(TESTS)
 
 interop: test-server ## test with the real Supervisor, collector, Prometheus and Python client; check linearizability
 	@scripts/setup interop
@@ -109,19 +113,15 @@ polling: test-server ## repeat the Supervisor tests over HTTP polling
 	@scripts/setup interop
 	@scripts/test polling $(TESTS)
 
-newest-supervisor: test-server ## repeat the Supervisor tests on the newest version that is pinned
-	@scripts/setup interop
-	@dir=$$(tests/interop/build --newest); MUSTER_INTEROP_DIR=$$dir scripts/test supervisor $(TESTS)
-
 # One test needs a collector that is older than its candidate, and the simulated agents imitate the pinned one.
 newest-collector: test-server ## repeat the tests of `make interop` on the newest collector and Supervisor that are pinned
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest-collector); MUSTER_INTEROP_DIR=$$dir \
 		scripts/test interop --filterset 'not test(readiness::a_component_that_the_newer_build) & not test(simulator::a_simulated_restart)' $(TESTS)
 
-relay: test-server ## repeat the Supervisor tests with muster-updater above each Supervisor
+relay: test-server ## repeat five Supervisor tests with muster-updater above each Supervisor
 	@scripts/setup interop
-	@MUSTER_TEST_RELAY=1 scripts/test supervisor --filterset 'not test(packages::the_upstream_supervisor)' $(TESTS)
+	@MUSTER_TEST_RELAY=1 scripts/test relay $(TESTS)
 
 upgrade: test-server ## build the previous release, or OLD=commit, and upgrade its cluster
 	@scripts/upgrade $(or $(OLD),$(lastword $(RELEASED)))
@@ -157,6 +157,10 @@ kubernetes: test-server collector ## test the images, the Compose file and the H
 
 lint: setup ## check formatting, clippy, shell scripts, licences and API compatibility
 	@scripts/lint $(RELEASED)
+
+advisories: setup ## check the dependencies against RustSec's current advisories
+	@scripts/tool cargo-deny
+	@cargo deny check --hide-inclusion-graph advisories
 
 simulate: setup ## run each simulation on WORLDS=300 seeds, starting at FROM=0, and test the checkers
 	@MUSTER_SIM_WORLDS=$(or $(WORLDS),300) MUSTER_SIM_FROM=$(or $(FROM),0) scripts/test simulate

@@ -1,4 +1,4 @@
-// The newest OpAMP Supervisor that is tested, for `make newest-supervisor`.
+// The newest OpAMP Supervisor that is tested, for `make newest-collector` and `make truth`.
 // Raise its version with `go get -tool <path>@<version>`.
 module newest
 

@@ -16,7 +16,7 @@
 //!
 //! To add a row, write it into the table and list its name here. `verdict` has the rules.
 //!
-//! `make interop` runs three rows. Release 0.4.0 fails two of them: a deleted pipeline runs on unmasked, and
+//! Release 0.4.0 fails two rows: a deleted pipeline runs on unmasked, and
 //! `durability` loses a backlog.
 //!
 //! ```text
