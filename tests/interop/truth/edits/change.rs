@@ -15,12 +15,15 @@ use super::verdict::Outcome;
 use crate::fleet::{ARRIVAL, ROLLOUT};
 use crate::logs::listens;
 use crate::truth::backend::Fault;
-use crate::truth::configs::PLAN;
+use crate::truth::configs::{PLAN, manifest};
 use crate::truth::ledger::Time;
 use crate::truth::operator;
 use crate::truth::protection::items;
 use crate::truth::said::{Said, Statement};
 
+/// A return does not wait for metrics, so whether its certificate has them depends on how long it takes. This plan holds
+/// each wave until the test has seen them.
+const HELD_PLAN: &str = "held";
 /// Enough for a rollout at the default export interval.
 const SLOW_ROLLOUT: Duration = Duration::from_secs(420);
 /// The records of this period show what a change has left behind.
@@ -43,7 +46,7 @@ impl Deployment {
             });
         }
         let name = next.name.clone();
-        let mut outcome = self.change(&["start", &name], next, outage);
+        let mut outcome = self.change(&["start", &name], PLAN, next, outage);
         let findings = items(&applied["results"][0]["findings"]);
         outcome.warnings.extend(findings.map(Value::to_string));
         outcome
@@ -52,13 +55,21 @@ impl Deployment {
     /// Runs `rollout back` with these options, after which the collectors should work as under `earlier`.
     pub fn go_back(&mut self, options: &[&str], earlier: Family) -> Outcome {
         let name = self.family.name.clone();
-        self.change(&[&["back", &name], options].concat(), earlier, None)
+        self.return_to(&[&["back", &name], options].concat(), earlier)
     }
 
     /// As [`Deployment::go_back`], with `rollout undo`.
     pub fn undo(&mut self, earlier: Family) -> Outcome {
         let name = self.family.name.clone();
-        self.change(&["undo", &name], earlier, None)
+        self.return_to(&["undo", &name], earlier)
+    }
+
+    fn return_to(&mut self, command: &[&str], earlier: Family) -> Outcome {
+        let gate = json!({"checks": ["converged", "healthy", "no restart loop", "promote"]});
+        let waves = json!([{"size": 1, "gate": gate}, {"size": "100%", "gate": gate}]);
+        let plan = manifest("Plan", HELD_PLAN, json!({"waves": waves}));
+        operator::apply(&self.site, &plan);
+        self.change(command, HELD_PLAN, earlier, None)
     }
 
     /// As [`Deployment::edit`], with a patch in YAML and no outage.
@@ -66,9 +77,15 @@ impl Deployment {
         self.edit(self.family.with(&from_yaml(patch)), None)
     }
 
-    fn change(&mut self, command: &[&str], next: Family, outage: Option<Outage>) -> Outcome {
+    fn change(
+        &mut self,
+        command: &[&str],
+        plan: &str,
+        next: Family,
+        outage: Option<Outage>,
+    ) -> Outcome {
         let collector = self.pods[0].supervisor.collector();
-        let id = self.begin(command);
+        let id = self.begin_with(command, plan);
         let waited = self.follow(&id, collector);
         Outcome {
             waited,
@@ -78,13 +95,17 @@ impl Deployment {
 
     /// Runs a subcommand of `rollout` that starts one, and returns its ID.
     pub fn begin(&self, command: &[&str]) -> String {
+        self.begin_with(command, PLAN)
+    }
+
+    fn begin_with(&self, command: &[&str], plan: &str) -> String {
         let members = if self.family.agents.is_empty() {
             1
         } else {
             self.pods.len()
         };
         let reach = format!("--reach={members}");
-        let command = [&["rollout"], command, &["--plan", PLAN, &reach, "--yes"]].concat();
+        let command = [&["rollout"], command, &["--plan", plan, &reach, "--yes"]].concat();
         self.site.cli.json(&command)["id"].as_str().unwrap().into()
     }
 
@@ -163,6 +184,9 @@ impl Deployment {
             match rollout.state_name().as_str() {
                 "completed" | "rolled back" => return Ok(()),
                 "halted" | "paused" => operator::roll_back(&self.site, id),
+                _ if is_ready_for_promotion(&rollout) => {
+                    self.site.cli.ok(&["rollout", "promote", id]);
+                }
                 _ => {}
             }
             Err(format!(
@@ -263,6 +287,15 @@ impl Deployment {
         let may_listen = json!(self.family.config).to_string().contains("$SPARE");
         pipelines.count() + usize::from(!may_listen && listens(self.spare))
     }
+}
+
+/// Whether a wave waits only for its promotion, and its checks have judged every member.
+fn is_ready_for_promotion(rollout: &Value) -> bool {
+    let waves = items(&rollout["roles"]).flat_map(|role| items(&role["waves"]));
+    let mut checks = waves.flat_map(|it| [&it["evidence"]["flow"], &it["evidence"]["leaks"]]);
+    let mut reasons = items(&rollout["waitingReasons"]);
+    reasons.any(|it| it.to_string().contains("REASON_KIND_PROMOTION"))
+        && checks.all(|it| it["waiting"].is_null())
 }
 
 /// Running out of time is no failure here: the caller then finds the harm.
