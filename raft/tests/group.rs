@@ -1,6 +1,6 @@
 //! One voter: what a group promises to its users.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use bytes::Bytes;
@@ -18,13 +18,13 @@ async fn an_answered_proposal_is_seen_and_survives_a_restart() {
     close(store, vec![group]).await;
 
     let store = reopen(dir.path(), StoreConfig::default()).await.unwrap();
-    let started = Instant::now();
-    let (group, published) = start(&store, 1).await;
-    assert!(
-        started.elapsed() < Duration::from_millis(1000),
-        "{:?}",
-        started.elapsed()
-    );
+    // A single voter leads at once. One that waited for an election timeout would fail to start.
+    let config = GroupConfig {
+        election_min: Duration::from_secs(3_600),
+        election_max: Duration::from_secs(7_200),
+        ..GroupConfig::default()
+    };
+    let (group, published) = start_with(&store, 1, config).await;
     assert_eq!(published.lock().unwrap()["a"], "2");
     assert_eq!(group.propose(entry("a", 3)).await.unwrap(), b"2");
     assert_eq!(group.status().leadership.role, Role::Leader);

@@ -7,6 +7,7 @@ import os
 import platform
 import re
 import resource
+import signal
 import sys
 import tempfile
 import time
@@ -42,7 +43,8 @@ HEADLINE = [
     *(delivery.urgent_masking, delivery.first_rate, regions.fleet_masking, regions.far_masking),
     *(regions.regions, deployed.deployed, deployed.large_config, deployed.small_gateway),
     *(masked_wave.masked_wave, masked_wave.starved_wave),
-    *(growth.family_change, growth.growth, recovery.failover, changes.scale_out),
+    *(growth.family_change, growth.growth, changes.scale_out),
+    *(recovery.failover, recovery.handover, recovery.halt),
 ]
 OTHERS = [
     *(delivery.default_plan, connections.rebalance, fleet.fleet, wave.wave, addons.addons, changes.changes),
@@ -97,6 +99,8 @@ def describe(work: Path) -> dict[str, object]:
 
 def main() -> int:
     names = wanted_steps()
+    # A background job ignores SIGINT, and so would the programs that are stopped with it.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     figures: dict[str, list[Figure]] = {name: [] for name in names}

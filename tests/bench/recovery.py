@@ -1,4 +1,4 @@
-"""What agents notice when a node is killed."""
+"""What agents notice when a node is killed, stopped or frozen."""
 
 import os
 import signal
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from . import load, servers
+from . import load, manifests, servers
 from .figures import ROUNDS, Figure
 from .programs import Programs, wait_for
 
@@ -17,6 +17,43 @@ DOWN_S = 12
 
 def failover(programs: Programs) -> Iterator[Figure]:
     """The longest wait of agents that report changes while a partition leader is killed"""
+    # An election takes at most 4 s: the dead leader's lease and the election timeout.
+    yield from waits(programs, signal.SIGKILL, at_most_ms=4500)
+
+
+def handover(programs: Programs) -> Iterator[Figure]:
+    """The same wait while that leader is stopped, and hands its partitions over"""
+    # Less than the shortest election.
+    yield from waits(programs, signal.SIGTERM, at_most_ms=1000)
+
+
+def halt(programs: Programs) -> Iterator[Figure]:
+    """The time that halting a rollout takes while a partition leader is frozen"""
+    agents, seconds = 20, []
+    with servers.cluster(programs, "30s") as cluster, load.agents(cluster, f"--roles=agent={agents}", "--ramp=0s"):
+        wait_for("the agents", lambda: cluster.agents() == agents)
+        plan = manifests.plan("long", "1, soak: 1h", "100%")
+        cluster.apply(plan + manifests.family("edge", manifests.SMALL_CONFIG))
+        cluster.cli("rollout", "start", "edge", "--plan=long", "--yes")
+
+        for _ in range(ROUNDS):
+            wait_for("an open wave", lambda: cluster.json("rollout", "get", "edge")["state"] == "running")
+            leaders = {group["name"]: group["leader"] for group in cluster.json("cluster", "status")["groups"]}
+            frozen = next(it["pid"] for it in cluster.members("nodes") if it["id"] != leaders["control"])
+            os.kill(frozen, signal.SIGSTOP)
+            try:
+                began = time.monotonic()
+                cluster.cli("rollout", "halt", "edge", "--reason=benchmark")
+                seconds.append(time.monotonic() - began)
+            finally:
+                os.kill(frozen, signal.SIGCONT)
+            cluster.balance()
+            cluster.cli("rollout", "resume", "edge")
+    # The frozen leader's lease and grant end after 5.3 s.
+    yield Figure("halt, s", seconds, at_most=12)
+
+
+def waits(programs: Programs, how: signal.Signals, at_most_ms: int) -> Iterator[Figure]:
     agents = 2000
     outcomes: list[dict[str, Any]] = []
     with servers.cluster(programs, "1h") as cluster, ThreadPoolExecutor(1) as pool:
@@ -31,14 +68,13 @@ def failover(programs: Programs) -> Iterator[Figure]:
             cluster.process.send_signal(signal.SIGSTOP)
             try:
                 killed = time.time()
-                os.kill(pid, signal.SIGKILL)
+                os.kill(pid, how)
                 outcomes.append(changing.result())
             finally:
                 cluster.process.send_signal(signal.SIGCONT)
             start, end = load.window(outcomes[-1])
             if not start < killed < end:
-                raise SystemExit("the node was killed outside the measurement")
+                raise SystemExit("the node was ended outside the measurement")
             cluster.balance()
-    # An election takes at most 4 s: the dead leader's lease and the election timeout.
-    yield Figure("longest wait, ms", [outcome["max_us"] / 1000 for outcome in outcomes], at_most=4500)
+    yield Figure("longest wait, ms", [outcome["max_us"] / 1000 for outcome in outcomes], at_most=at_most_ms)
     yield Figure("failed or shed requests", [outcome["non_200"] for outcome in outcomes], at_most=0)

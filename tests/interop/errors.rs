@@ -275,9 +275,8 @@ fn a_muster_that_hangs_delays_neither_data_nor_a_stop() {
             .len(),
         100
     );
-    let began = Instant::now();
     host.supervisor.stop();
-    println!("stopped in {:?}", began.elapsed());
-    // A collector without these limits is killed after 10 s.
-    assert!(began.elapsed() < Duration::from_secs(8));
+    // The Supervisor kills a collector that has not stopped after 10 s.
+    let output = host.supervisor.output();
+    assert!(!output.contains("Sending SIGKILL"), "{output}");
 }

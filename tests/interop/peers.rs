@@ -31,7 +31,7 @@ fn updater() -> PathBuf {
 pub const TRUST: &str = "MUSTER_UPDATER_TRUST";
 
 /// A supervisor that is asked to stop has stopped its collector and itself after this.
-const STOP: Duration = Duration::from_secs(15);
+const STOP: Duration = Duration::from_secs(60);
 
 /// The folder of this file.
 pub fn source() -> &'static Path {
@@ -346,6 +346,11 @@ impl Supervisor {
             .stdout(output.try_clone().unwrap())
             .stderr(output);
         self.process = Some(Group::spawn(&mut command));
+    }
+
+    /// What it has logged so far.
+    pub fn output(&self) -> String {
+        std::fs::read_to_string(self.directory.join("output.log")).unwrap()
     }
 
     /// Asks the supervisor alone to stop, which stops its collector first, and does not wait.

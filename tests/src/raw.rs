@@ -15,8 +15,10 @@ use proto::uid::Uid;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
+use crate::wait::{SOON, eventually};
+
 /// No answer takes longer.
-const PATIENCE: Duration = Duration::from_secs(15);
+const PATIENCE: Duration = Duration::from_secs(60);
 /// When the collectors of raw agents have started, unless a test says otherwise.
 pub const STARTED_NANOS: u64 = 1_700_000_000_000_000_000;
 
@@ -268,6 +270,21 @@ impl Http {
     /// Posts a message; the answer must be a message.
     pub async fn ask(&mut self, message: &AgentToServer) -> ServerToAgent {
         self.post(&message.encode_to_vec()).await.message()
+    }
+
+    /// Sends a report, and then polls until the agent is offered a config. Returns its hash and its files.
+    pub async fn until_offered(
+        &mut self,
+        report: &AgentToServer,
+        agent: &mut Script,
+    ) -> (Vec<u8>, BTreeMap<String, String>) {
+        if let Some(offered) = offer(&self.ask(report).await) {
+            return offered;
+        }
+        eventually(SOON, "an offer", async || {
+            offer(&self.ask(&agent.bare()).await).ok_or_else(|| "none".to_owned())
+        })
+        .await
     }
 
     pub async fn post(&mut self, body: &[u8]) -> Answer {

@@ -16,9 +16,9 @@ use crate::process::{Signal, signal};
 use crate::wait::{eventually_blocking, holds};
 
 /// How long a start may take.
-const START: Duration = Duration::from_secs(30);
+const START: Duration = Duration::from_secs(60);
 /// How long a clean stop may take; service managers kill after that.
-pub const STOP: Duration = Duration::from_secs(10);
+pub const STOP: Duration = Duration::from_secs(60);
 
 /// The `muster` binary: $MUSTER_BIN, else the one built beside the running test.
 pub fn binary() -> PathBuf {

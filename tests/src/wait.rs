@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-/// Long enough for everything that should happen at once, also on a loaded machine.
-pub const SOON: Duration = Duration::from_secs(20);
+/// For everything that should happen at once. Only a fault reaches it, also on a loaded machine.
+pub const SOON: Duration = Duration::from_secs(60);
 
 /// A poll costs the server a query, and often the test a process. Long waits therefore poll less often.
 fn pause(waited: Duration) -> Duration {

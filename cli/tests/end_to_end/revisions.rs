@@ -194,15 +194,8 @@ async fn who_lacks_a_component_is_left_out_and_keeps_what_it_runs_once_the_revis
     };
     let mut http = Http::connect(scene.server.opamp).await;
     let mut agent = old("old");
-    let mut reply = http.ask(&tells(&mut agent)).await;
-    for _ in 0..50 {
-        if offer(&reply).is_some() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        reply = http.ask(&agent.bare()).await;
-    }
-    assert_eq!(offer(&reply).map(|(hash, _)| hash), Some(one.clone()));
+    let (offered, _) = http.until_offered(&tells(&mut agent), &mut agent).await;
+    assert_eq!(offered, one);
     let applied = agent.status(&one, RemoteConfigStatuses::Applied, "");
     http.ask(&applied).await;
     // Nobody of its build was there when the revision was rolled out.

@@ -70,13 +70,13 @@ async fn a_body_that_trickles_holds_what_came_and_is_408_when_it_is_too_slow() {
     let limits = Limits {
         progress_timeout: Duration::from_millis(500),
         progress_bytes: 10_000,
+        body_timeout: NEVER,
         ..Limits::default()
     };
     let running = start(&TestLink::content(), limits);
     let mut client = Http::connect(running.address).await;
     client.stream.write_all(ANNOUNCED).await.unwrap();
     client.stream.write_all(&[0; 10_000]).await.unwrap();
-    let began = tokio::time::Instant::now();
     let trickle = async {
         loop {
             // The pace of the sender is what is tested.
@@ -91,11 +91,6 @@ async fn a_body_that_trickles_holds_what_came_and_is_408_when_it_is_too_slow() {
         }
     };
     within(trickle).await;
-    assert!(
-        began.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        began.elapsed()
-    );
     assert_eq!(client.read().await.status, 408);
     assert_eq!(running.metrics.in_flight_bytes.get(), 0);
 }

@@ -24,6 +24,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 pub const PATIENCE: Duration = Duration::from_secs(10);
+/// For a limit that must not be what ends a wait.
+pub const NEVER: Duration = Duration::from_secs(3_600);
 
 type Script = Box<dyn Fn(&edge::Report) -> Result<edge::Answer, LinkError> + Send + Sync>;
 

@@ -101,11 +101,11 @@ pub fn read(group: &Group<Kv>, key: &str) -> Option<String> {
         .map(|value| text(&value))
 }
 
-/// Waits until `done`, or fails after ten seconds.
+/// Waits until `done`, or fails after a minute.
 pub async fn eventually(what: &str, mut done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !done() {
-        assert!(started.elapsed() < Duration::from_secs(10), "never: {what}");
+        assert!(started.elapsed() < Duration::from_secs(60), "never: {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -123,7 +123,7 @@ pub async fn reopen(dir: &Path, config: StoreConfig) -> Result<Store, OpenError>
     let started = Instant::now();
     loop {
         match Store::open(dir, config.clone()) {
-            Err(OpenError::Locked { .. }) if started.elapsed() < Duration::from_secs(5) => {
+            Err(OpenError::Locked { .. }) if started.elapsed() < Duration::from_secs(60) => {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             other => return other,

@@ -1,6 +1,5 @@
 //! Drift, collector versions, and what ran where at an earlier time.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::opamp::{ComponentHealth, RemoteConfigStatuses};
@@ -30,30 +29,14 @@ fn apply(server: &Server, marker: &str, settings: &str) {
         .apply(&server.write("edge.yaml", &[text, plan].join("---\n")));
 }
 
-/// An agent that asks until it is offered something: hash and files.
-async fn is_offered(
-    http: &mut Http,
-    agent: &mut Script,
-) -> Option<(Vec<u8>, BTreeMap<String, String>)> {
-    let mut reply = http.ask(&agent.full()).await;
-    for _ in 0..100 {
-        if offer(&reply).is_some() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        reply = http.ask(&agent.bare()).await;
-    }
-    offer(&reply)
-}
-
 /// An agent that takes what it is offered and says that it runs `instead`, or what it got.
-async fn takes(http: &mut Http, agent: &mut Script, instead: Option<&str>) -> Option<Vec<u8>> {
-    let (hash, files) = is_offered(http, agent).await?;
+async fn takes(http: &mut Http, agent: &mut Script, instead: Option<&str>) -> Vec<u8> {
+    let (hash, files) = http.until_offered(&agent.full(), agent).await;
     let sent = files.into_values().next_back().unwrap();
     let mut message = agent.status(&hash, RemoteConfigStatuses::Applied, "");
     message.effective_config = Some(effective(instead.unwrap_or(&sent)));
     http.ask(&message).await;
-    Some(hash)
+    hash
 }
 
 fn kinds(server: &Server, name: &str) -> Vec<String> {
@@ -85,7 +68,7 @@ async fn content_drift_is_told_by_key_with_its_origin_and_never_healed_in_secret
         .cli()
         .ok(&["rollout", "start", "edge", "--plan", "swift", "--yes"]);
     let edited = config("one").replace("127.0.0.1:4318", "0.0.0.0:4318");
-    takes(&mut http, &mut agent, Some(&edited)).await.unwrap();
+    takes(&mut http, &mut agent, Some(&edited)).await;
     assert_eq!(kinds(&server, "drifter"), ["content"]);
     let detail = server.cli().json(&["agents", "get", "drifter"]);
     let said = detail["drift"][0]["differences"][0].as_str().unwrap();
@@ -142,7 +125,7 @@ async fn a_preview_compares_with_what_runs_where_an_offer_has_no_answer() {
         (text("against"), text("diff"))
     };
     start();
-    takes(&mut http, &mut agent, None).await.unwrap();
+    takes(&mut http, &mut agent, None).await;
     completed(&server).await;
     let mut drifted = agent.bare();
     let edited = config("one").replace("127.0.0.1:4318", "0.0.0.0:4318");
@@ -150,7 +133,7 @@ async fn a_preview_compares_with_what_runs_where_an_offer_has_no_answer() {
     http.ask(&drifted).await;
     apply(&server, "two", "");
     start();
-    is_offered(&mut http, &mut agent).await.unwrap();
+    http.until_offered(&agent.full(), &mut agent).await;
     apply(&server, "three", "");
     let (against, diff) = group();
     assert_eq!(
@@ -177,7 +160,7 @@ async fn where_a_family_says_so_a_drifted_config_is_offered_once_more_and_only_o
         .cli()
         .ok(&["rollout", "start", "edge", "--plan", "swift", "--yes"]);
     let edited = config("one").replace("127.0.0.1:4318", "0.0.0.0:4318");
-    let first = takes(&mut http, &mut agent, None).await.unwrap();
+    let first = takes(&mut http, &mut agent, None).await;
     // A revision's settings are in force once it is stable.
     completed(&server).await;
     let mut drifted = agent.bare();
@@ -213,11 +196,11 @@ async fn a_machine_that_was_put_back_to_a_snapshot_gets_its_config_again_on_the_
         server.cli().ok(&args);
     };
     start(&server);
-    let first = takes(&mut http, &mut agent, None).await.unwrap();
+    let first = takes(&mut http, &mut agent, None).await;
     completed(&server).await;
     apply(&server, "two", "");
     start(&server);
-    let second = takes(&mut http, &mut agent, None).await.unwrap();
+    let second = takes(&mut http, &mut agent, None).await;
     assert_ne!(first, second);
     assert_eq!(kinds(&server, "restored"), Vec::<String>::new());
 
@@ -260,9 +243,7 @@ async fn versions_outside_of_the_policy_are_named_in_family_preview_and_agent() 
     let taken = connections
         .iter_mut()
         .map(|(http, agent)| takes(http, agent, None));
-    for taken in futures::future::join_all(taken).await {
-        taken.unwrap();
-    }
+    futures::future::join_all(taken).await;
     completed(&server).await;
     assert_eq!(kinds(&server, "old"), ["version"]);
     assert_eq!(kinds(&server, "odd"), ["version"]);
@@ -284,7 +265,7 @@ async fn what_ran_where_at_a_moment_is_told_from_recorded_transitions_with_its_p
     server
         .cli()
         .ok(&["rollout", "start", "edge", "--plan", "swift", "--yes"]);
-    takes(&mut http, &mut agent, None).await.unwrap();
+    takes(&mut http, &mut agent, None).await;
     eventually(SOON, "the rollout to end", async || {
         let rollout = server.cli().json(&["rollout", "get", "edge"]);
         holds(rollout.state_name() == "completed", &rollout.state_name())
@@ -297,7 +278,7 @@ async fn what_ran_where_at_a_moment_is_told_from_recorded_transitions_with_its_p
     server
         .cli()
         .ok(&["rollout", "start", "edge", "--plan", "swift", "--yes"]);
-    takes(&mut http, &mut agent, None).await.unwrap();
+    takes(&mut http, &mut agent, None).await;
     let mut sick = agent.bare();
     sick.health = Some(ComponentHealth {
         healthy: false,

@@ -501,16 +501,18 @@ async fn a_call_repeated_with_its_key_happens_once() {
     };
     again().await;
     again().await;
-    let mut ordered = 0;
-    for i in 0..24 {
-        // The gateway learns a moment later that something is pending.
-        ordered += usize::from(http.ask(&agent.bare()).await.command.is_some());
+    eventually(SOON, "the order", async || {
+        let reply = http.ask(&agent.bare()).await;
+        holds(reply.command.is_some(), reply)
+    })
+    .await;
+    again().await;
+    for _ in 0..20 {
+        // The gateway would learn a moment later that something is pending.
         tokio::time::sleep(Duration::from_millis(25)).await;
-        if i == 19 {
-            again().await;
-        }
+        let reply = http.ask(&agent.bare()).await;
+        assert_eq!(reply.command, None, "one order is one restart");
     }
-    assert_eq!(ordered, 1, "one order is one restart");
 
     let manifest = family("f", 1, &[role("raw", "role = raw", &config("one"))]);
     server.cli().apply(&server.write("f.yaml", &manifest));

@@ -32,16 +32,10 @@ async fn reports(server: &Server, agent: &mut Script, config: EffectiveConfig) -
 /// Connects an agent that applies the stable revision and then reports this effective config.
 async fn joins(server: &Server, agent: &mut Script, config: EffectiveConfig) {
     let mut http = Http::connect(server.opamp).await;
-    let mut offered = offer(&http.ask(&agent.full()).await);
-    for _ in 0..100 {
-        if offered.is_none() {
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-            offered = offer(&http.ask(&agent.bare()).await);
-        }
-    }
+    let (hash, _) = http.until_offered(&agent.full(), agent).await;
     let report = AgentToServer {
         effective_config: Some(config),
-        ..agent.status(&offered.unwrap().0, RemoteConfigStatuses::Applied, "")
+        ..agent.status(&hash, RemoteConfigStatuses::Applied, "")
     };
     http.ask(&report).await;
 }

@@ -190,15 +190,11 @@ async fn after_counting_the_zero_begins_at_the_last_match() {
         "{text}"
     );
     // The metric comes from a scan that runs every 30 s.
-    eventually(
-        SOON + std::time::Duration::from_secs(30),
-        "no match under mask",
-        async || {
-            let matched =
-                Exposed::at(scene.server.api).value("muster_leak_matched_records{action=\"mask\"}");
-            holds(matched == Some(0.0), matched)
-        },
-    )
+    eventually(2 * SOON, "no match under mask", async || {
+        let matched =
+            Exposed::at(scene.server.api).value("muster_leak_matched_records{action=\"mask\"}");
+        holds(matched == Some(0.0), matched)
+    })
     .await;
 
     for (options, code, text) in [
@@ -231,7 +227,11 @@ async fn crash_canary(scene: &Scene, name: &str, text: &str) -> String {
             .ok_or("none".to_owned())
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let applied = scene.until(&id, "the soak", |rollout| {
+        let total = rollout.total.unwrap_or_default();
+        total.soaking + total.converged > 0
+    });
+    applied.await;
     canary.crash().await;
     scene.state(&id, "halted").await;
     id
@@ -313,9 +313,9 @@ async fn a_revision_that_sends_its_counts_elsewhere_does_not_pass() {
             "1 agent sent counts before the update",
         )
         .await;
-        // The flow check hears nothing either, so it soon asks.
-        let state = json(&scene, "rollout get web").state_name();
-        assert!(state == "running" || state == "paused", "{state}");
+        // The flow check hears nothing either, so it asks.
+        until(&scene, &format!("rollout get {id}"), "paused").await;
+        assert_eq!(json(&scene, "rollout get web").state_name(), "paused");
     }
     until(&scene, "leaks -o wide", "no counts").await;
     expect(&scene, "rollout rollback web --reason blind --wait", 0, "");
