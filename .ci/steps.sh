@@ -40,7 +40,7 @@ finish() {
 
 # independent_steps 'TARGET...' [--list | TARGET...]: runs the named targets or else all, each whatever became of the others.
 independent_steps() {
-    local all=$1 target
+    local all=$1 target chosen
     shift
     if [[ ${1:-} == --list ]]; then
         rm "$report"
@@ -53,6 +53,7 @@ independent_steps() {
         [[ " $all " == *" $target "* ]] || { rm "$report" && echo "there is no step $target: choose from $all" >&2 && exit 2; }
     done
     build_server
-    for target in ${*:-$all}; do step "$target"; done
+    read -ra chosen <<<"${*:-$all}"
+    for target in "${chosen[@]}"; do step "$target"; done
     finish
 }
