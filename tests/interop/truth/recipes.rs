@@ -394,34 +394,3 @@ fn the_debug_log_is_added_in_git_for_one_host() {
         holds(levels == [true, false], levels)
     });
 }
-
-#[test]
-fn a_refusal_says_what_to_pass() {
-    let hosts = Hosts::start(&["web", "db"]);
-    let refuses = |recipe: &str, selector: &str, expected: &str| {
-        let output = hosts
-            .site
-            .cli
-            .run(&["add", recipe, "-l", selector, "--yes"]);
-        assert!(
-            output.code != 0 && output.stderr.contains(expected),
-            "{output:#?}"
-        );
-    };
-    let own = hosts.site.file(
-        "own.yaml",
-        "{id: own, title: Own, name: own, config: 'receivers: {redis: {}}'}",
-    );
-    refuses(
-        &own,
-        "app = web",
-        "the receiver redis is missing on 1 of 1 agent",
-    );
-    refuses("nginx-logs", "app = wbe", "no agent matches");
-    refuses("nginx-logs", "", "no agents are selected");
-    refuses(
-        "drop-logs",
-        "app = web",
-        "`--family hosts/agent` without a selector",
-    );
-}

@@ -7,7 +7,9 @@ use muster_loadtest::script::{Behaviour, Script};
 use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::{config, family, plan, role};
+use system_tests::raw::{self, Http};
 use system_tests::scene::Scene;
+use system_tests::server::Server;
 use system_tests::states::StateName;
 use system_tests::wait::{SOON, eventually, holds};
 
@@ -264,4 +266,32 @@ async fn undoing_a_first_upgrade_warns_that_the_collector_stays() {
     assert!(said.contains(warning), "{said}");
     assert!(said.contains("muster upgrade packages"), "{said}");
     assert_eq!(scene.api.list("").await[0].version, "0.170.0");
+}
+
+#[tokio::test]
+async fn packages_are_filled_in_for_the_platforms_of_the_roles_agents() {
+    let server = Server::start(&["--package-hosts", HOST]);
+    let mut agent = raw::Script::new("host").with("host.arch", "arm64");
+    Http::connect(server.opamp).await.ask(&agent.full()).await;
+    let manifest = family("hosts", 1, &[role("agent", "role = raw", &config("one"))]);
+    let file = server.write("hosts.yaml", &format!("# Our hosts.\n{manifest}"));
+    let lines = ["linux_amd64", "linux_arm64", "darwin_arm64"]
+        .map(|it| format!("{}  otelcol_0.165.0_{it}.tar.gz\n", "12".repeat(32)));
+    let checksums = server.write("checksums.txt", &lines.concat());
+
+    server.cli().ok(&[
+        "upgrade",
+        "packages",
+        "--write",
+        &format!("-f{}", file.display()),
+        &format!("--checksums={}", checksums.display()),
+        &format!("--base-url=https://{HOST}/v/"),
+    ]);
+
+    let written = std::fs::read_to_string(&file).unwrap();
+    let url = format!("{HOST}/v/otelcol_0.165.0_linux_arm64.tar.gz");
+    assert!(written.contains(&url), "{written}");
+    assert_eq!(written.matches(".tar.gz").count(), 1, "{written}");
+    assert!(written.starts_with("# Our hosts."), "{written}");
+    server.cli().apply(&file);
 }

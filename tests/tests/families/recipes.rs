@@ -171,3 +171,30 @@ async fn a_file_loses_a_piece_without_a_server() {
             .ok(&["families", "export", "edge", "--revision=1"])
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusal_says_what_to_pass() {
+    let scene = scene().await;
+    let own = "{id: own, title: Own, name: own, config: 'receivers: {no_such: {}}'}";
+    let own = scene.server.write("own.yaml", own);
+    for (recipe, selector, expected) in [
+        (
+            own.to_str().unwrap(),
+            "app = web",
+            "the receiver no_such is missing on 1 of 1 agent",
+        ),
+        ("nginx-logs", "app = wbe", "no agent matches"),
+        ("nginx-logs", "", "no agents are selected"),
+        (
+            "drop-logs",
+            "app = web",
+            "`--family edge/agent` without a selector",
+        ),
+    ] {
+        let output = scene.cli.run(&["add", recipe, "-l", selector, "--yes"]);
+        assert!(
+            output.code != 0 && output.stderr.contains(expected),
+            "{output:#?}"
+        );
+    }
+}

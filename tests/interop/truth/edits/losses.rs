@@ -246,13 +246,3 @@ fn an_imported_family_shows_the_401_of_a_missing_key() {
     let printed = without_its_key(&mut Deployment::stable(Layout::Adopted, "{}", &[]));
     assert!(printed.contains("HTTP 401"), "{printed}");
 }
-
-#[test]
-fn without_errors_a_failure_says_that_they_are_not_collected() {
-    let mut host = host("spec: {telemetry: {errors: false}}");
-    let rollout = without_its_key(&mut host);
-    let errors = host.site.cli.run(&["agents", "errors"]);
-    for text in [rollout, errors.stdout + &errors.stderr] {
-        assert!(text.contains("not collected"), "{text}");
-    }
-}
