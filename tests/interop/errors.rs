@@ -1,7 +1,7 @@
 //! What real collectors log when they cannot deliver, and what Muster keeps of it.
 
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde_json::{Value, json};
 use system_tests::server::{Server, free_address, get};

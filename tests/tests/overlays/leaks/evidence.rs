@@ -1,7 +1,5 @@
 //! Evidence outlives agents, processes and versions of the overlay, and a team cannot get around it.
 
-use std::time::Duration;
-
 use muster_loadtest::{Fleet, FleetConfig};
 use system_tests::server::Server;
 use system_tests::states::StateName;
