@@ -14,12 +14,11 @@ use otelconfig::family::ability::Abilities;
 use otelconfig::family::{ConfigMap, delivery_hash};
 use otelconfig::redact::redact;
 use otelconfig::value::Value;
-use partition::control::config_map;
-use partition::control::variables::Template;
 use partition::{delivered_config, merged_config, unstable_keys};
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::{api, store};
+use state::control::assembly::{Recipient, assemble};
 use state::inventory::{Delivery, Row};
 
 use crate::Api;
@@ -165,25 +164,23 @@ fn delivers(row: &Row, revision: &store::Revision, role: &str, hash: Digest) -> 
 fn config_for(row: &Row, revision: &store::Revision, role: &store::Role) -> ConfigMap {
     let selects =
         |it: &&store::Addon| primitives::selector::Selector::from_stored(&it.selector).matches(row);
-    let addons = Vec::from_iter(
-        role.addons
-            .iter()
-            .filter(selects)
-            .map(|it| it.name.as_str()),
-    );
+    let addons = role.addons.iter().filter(selects);
     let build = row.build.as_ref().and_then(|it| it.available());
-    let abilities = Abilities::of(row, row.get("service.version"), build);
-    let written = state::control::extras(role).over(&config_map(&role.config), abilities);
-    let written = otelconfig::addon::with(&written, &addons);
-    let rendered = revision.variables.as_ref().and_then(|variables| {
+    let own_row = revision.variables.as_ref().and_then(|variables| {
         let key = group_of(&variables.by, row);
         let own = variables
             .rows
             .iter()
             .find(|it| Some(it.key.as_str()) == key);
-        Some(Template::of(&written)?.render(&own.or(variables.default_row.as_ref())?.values))
+        own.or(variables.default_row.as_ref())
     });
-    rendered.unwrap_or(written)
+
+    let recipient = Recipient {
+        abilities: Abilities::of(row, row.get("service.version"), build),
+        addons: addons.map(|it| it.name.as_str()).collect(),
+        values: own_row.map(|it| &it.values),
+    };
+    assemble(role, &recipient)
 }
 
 /// Merges an agent's reported config files into one document. `None` if any was not stored or is not valid YAML.

@@ -174,7 +174,7 @@ impl Delivery<'_> {
     /// The config and the role's own baseline, or one config for each collector behind a bridge.
     pub fn configs(&self) -> Vec<api::StableConfig> {
         let rendered = variables::rendered(self.revision, self.role);
-        let config = rendered.and_then(|it| it.config(self.hash));
+        let config = rendered.and_then(|it| Some(it.template.render(it.values(self.hash)?)));
         let config = config.unwrap_or_else(|| config_map(&self.role.config));
         let frame = api::StableConfig {
             family: self.revision.family.clone(),

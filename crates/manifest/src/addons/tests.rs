@@ -6,7 +6,7 @@ use otelconfig::validate::{is_valid, validate};
 use proptest::prelude::*;
 use proto::store;
 use serde_json::{Value as Json, json};
-use state::control::{addons, role_to_store, snapshot_roles, variables};
+use state::control::{assembly, role_to_store, snapshot_roles, variables};
 use state::partition::merged_config;
 
 use super::*;
@@ -102,7 +102,7 @@ fn facts<'k>(keys: impl IntoIterator<Item = &'k str>) -> BTreeMap<String, String
 
 fn delivered(revision: &store::Revision, agent: &BTreeMap<String, String>) -> ConfigMap {
     let hash = snapshot_roles(revision)[0].delivery_for(agent).unwrap();
-    let files = addons::config(revision, &revision.roles[0], hash).unwrap();
+    let files = assembly::with_hash(revision, &revision.roles[0], hash).unwrap();
     assert_eq!(delivery_hash(&files), hash);
     files
 }

@@ -4,7 +4,6 @@ use std::sync::{Arc, OnceLock};
 
 use fleet::desired_state::Combinations;
 use otelconfig::addon::{self, Hashes};
-use otelconfig::family::ConfigMap;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use proto::store;
@@ -36,20 +35,6 @@ pub fn combinations(revision: &store::Revision, role: &store::Role) -> Option<Ar
     let cell = KNOWN.get_or(key, (rows + 8) * choices, Arc::default);
     // A node's partitions all ask at once, and only one should render the rows.
     Some(cell.get_or_init(build).clone())
-}
-
-/// The config map with this delivery hash, if the role has combinations and delivers it.
-pub fn config(revision: &store::Revision, role: &store::Role, hash: Digest) -> Option<ConfigMap> {
-    let all = combinations(revision, role)?;
-    let found = all.find(hash)?;
-    let written = convert::extras(role).over(&config_map(&role.config), found.abilities);
-    let written = addon::with(&written, &all.names(found.addons));
-
-    let Some(rendered) = variables::rendered(revision, role) else {
-        return Some(written);
-    };
-    let values = rendered.values(all.whole(found.row))?;
-    Some(Template::of(&written).map_or(written, |it| it.render(values)))
 }
 
 fn build(revision: &store::Revision, role: &store::Role) -> Combinations {

@@ -1,6 +1,7 @@
 //! The control group's documents in memory, in the domain's types: families, revisions, rollouts, plans, tokens.
 
 pub mod addons;
+pub mod assembly;
 mod convert;
 pub mod deletion;
 pub mod files;

@@ -210,11 +210,6 @@ impl Rendered {
     pub fn values(&self, hash: Digest) -> Option<&Values> {
         self.variables.values(self.rows.key_of(hash)?)
     }
-
-    /// The config map with this delivery hash.
-    pub fn config(&self, hash: Digest) -> Option<ConfigMap> {
-        Some(self.template.render(self.values(hash)?))
-    }
 }
 
 impl Merged {
@@ -332,7 +327,8 @@ mod tests {
 
         let agent = rendered(&revision, &revision.roles[0]).unwrap();
         for (_, hash) in agent.rows.all() {
-            assert_eq!(delivery_hash(&agent.config(*hash).unwrap()), *hash);
+            let config = crate::control::assembly::with_hash(&revision, &revision.roles[0], *hash);
+            assert_eq!(delivery_hash(&config.unwrap()), *hash);
         }
     }
 }

@@ -10,7 +10,7 @@ use otelconfig::value::{Path, Value};
 use primitives::digest::Digest;
 
 use super::Delivered;
-use crate::control::{Documents, addons, config_map, role as to_role, variables};
+use crate::control::{Documents, assembly, role as to_role};
 
 /// The config of a role at a revision. Revision 0 is the baseline of the rollout's target. If the role uses variables
 /// or has add-ons or extras, `hash` chooses among its configs.
@@ -34,13 +34,7 @@ pub fn delivered_config(
             let nop = Some(nop_baseline()).filter(|it| delivery_hash(it) == hash);
             return nop.or_else(|| Some(to_role(role)?.baseline()));
         }
-        if addons::combinations(&revision.value, role).is_some() {
-            return addons::config(&revision.value, role, hash);
-        }
-        match variables::rendered(&revision.value, role) {
-            Some(rendered) => rendered.config(hash),
-            None => Some(config_map(&role.config)),
-        }
+        assembly::with_hash(&revision.value, role, hash)
     })
 }
 
