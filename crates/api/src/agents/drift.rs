@@ -98,11 +98,11 @@ impl Api {
             &delivery.rollout,
             delivery.hash,
         );
-        let files = &delivered.filter(|it| it.hash == delivery.hash)?.files;
-        let delivered = redact(&merged_config(files)?);
+        let sent = delivered.filter(|it| it.hash == delivery.hash)?;
+        let delivered = redact(&*sent.merged()?);
         let effective = merged(effective)?;
         let compare = |layers: &[Layer]| {
-            content(&delivered, &effective, layers).ignoring(|| unstable_keys(files))
+            content(&delivered, &effective, layers).ignoring(|| unstable_keys(&sent.files))
         };
         let found = compare(&[]);
         // Loading other revisions is expensive, so look for a difference's origin only if there is one.

@@ -18,7 +18,7 @@ use proto::uid::Uid;
 use state::inventory::effective_key;
 use state::partition::Delivered;
 
-use super::{Partition, desired_config, merged_config};
+use super::{Partition, desired_config};
 use crate::client::configs;
 
 /// The cache starts again at this size. It is enough for two revisions with the most rows of variables.
@@ -91,14 +91,14 @@ impl Partition {
 
         let (_, agent) = self.agent(uid).ok()??;
         let delivered = agent.delivery.as_ref();
-        let written = delivered.and_then(|it| merged_config(&self.config_of(it)?.files));
+        let written = delivered.and_then(|it| self.config_of(it)?.merged());
         let running = configs::of_record(self, &agent).and_then(|it| it.config);
         let wiring = Arc::new(Wiring::on_host(
             running
                 .as_deref()
                 .filter(|it| !it.is_null())
-                .or(written.as_ref())?,
-            written.as_ref().unwrap_or(&Value::Null),
+                .or(written.as_deref())?,
+            written.as_deref().unwrap_or(&Value::Null),
         ));
 
         // The record may be ahead of the row, and a config may not be readable yet.
@@ -145,10 +145,8 @@ impl Partition {
             return Some(cached.clone());
         }
         let new = desired_config(&self.control.read(), next)?;
-        let found = abandoned_queues(
-            &merged_config(&self.config_of(last)?.files)?,
-            &merged_config(&new.files)?,
-        );
+        let (old, new) = (self.config_of(last)?.merged()?, new.merged()?);
+        let found = abandoned_queues(&old, &new);
         self.exporters_cache().abandoned.insert(key, found.clone());
         Some(found)
     }
@@ -158,8 +156,7 @@ impl Partition {
         hash: &[u8],
         config: impl FnOnce() -> Option<Arc<Delivered>>,
     ) -> Arc<Parsed> {
-        self.cached(hash, || merged_config(&config()?.files).map(Arc::new))
-            .unwrap_or_default()
+        self.cached(hash, || config()?.merged()).unwrap_or_default()
     }
 
     fn cached(

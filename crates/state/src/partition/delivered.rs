@@ -1,14 +1,21 @@
-//! One shared object for each delivery, so that a wave assembles, hashes and copies its config once.
+//! One shared object for each delivery, so that a wave assembles, hashes, parses and copies its config once.
 
 use std::sync::{Arc, OnceLock};
 
 use otelconfig::family::{ConfigFile, ConfigMap, delivery_hash};
+use otelconfig::value::Value;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use proto::opamp::{AgentConfigMap, AgentConfigObject};
 
+use super::merged_config;
+
 /// The deliveries that were used lately, weighted by their bytes.
 static RECENT: Memo<Arc<Delivered>> = Memo::new(16 << 20);
+
+/// Their merged documents, weighted by the bytes of their text. A document can be ten times as large as its text and is
+/// needed only while its first agents report, so fewer are kept.
+static MERGED: Memo<Option<Arc<Value>>> = Memo::new(2 << 20);
 
 const WEIGHT_MIN: usize = 1 << 10;
 
@@ -35,18 +42,23 @@ impl Delivered {
         hash: Digest,
         assemble: impl FnOnce() -> Option<ConfigMap>,
     ) -> Option<Arc<Self>> {
-        let delivered = match RECENT.get(&hash) {
-            Some(known) => known,
-            None => Delivered::new(assemble()?),
-        };
+        RECENT.get(&hash).or_else(|| {
+            let delivered = Delivered::new(assemble()?);
+            // The files are held twice once they have been offered.
+            RECENT.insert(delivered.hash, 2 * delivered.weight(), delivered.clone());
+            Some(delivered)
+        })
+    }
 
-        // The files are held twice once they have been offered.
-        let bytes = 2 * delivered
-            .files
-            .values()
-            .map(|it| it.body.len())
-            .sum::<usize>();
-        Some(RECENT.get_or(delivered.hash, bytes.max(WEIGHT_MIN), || delivered))
+    /// The files as one document, as a Supervisor merges them. `None` if they cannot be read.
+    pub fn merged(&self) -> Option<Arc<Value>> {
+        MERGED.get_or(self.hash, self.weight(), || {
+            merged_config(&self.files).map(Arc::new)
+        })
+    }
+
+    fn weight(&self) -> usize {
+        WEIGHT_MIN.max(self.files.values().map(|it| it.body.len()).sum())
     }
 
     /// The files as OpAMP carries them. All offers share the bodies.
@@ -87,6 +99,15 @@ mod tests {
 
         let body = |it: &Delivered| it.offered().config_map[""].body.as_ptr();
         assert_eq!(body(&first), body(&second));
+    }
+
+    #[test]
+    fn deliveries_with_the_same_files_share_their_document() {
+        let [first, second] =
+            [(); 2].map(|()| Delivered::new(files("parsed: once")).merged().unwrap());
+        assert!(Arc::ptr_eq(&first, &second));
+        assert_eq!(first.at(&["parsed"]).and_then(Value::as_str), Some("once"));
+        assert_eq!(Delivered::new(files("a: [")).merged(), None);
     }
 
     #[test]

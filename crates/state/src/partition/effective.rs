@@ -50,7 +50,6 @@ pub(crate) use reader::ReportReader;
 use super::body::{self, BodyCache, KEPT_BYTES_MAX, Redacted};
 use super::evaluate::Context;
 use super::merge::{ATTRIBUTES_MAX, Merged, attribute, transition};
-use super::merged_config;
 use crate::control::masks::Text;
 use template::Template;
 use templates::Origin;
@@ -75,7 +74,7 @@ pub struct Reporter<'a> {
     pub mask: &'a Mask,
     pub delivery: Option<&'a store::Delivery>,
     /// That delivery's merged config.
-    pub delivered: &'a dyn Fn() -> Option<Value>,
+    pub delivered: &'a dyn Fn() -> Option<Arc<Value>>,
     pub values_max: usize,
 }
 
@@ -115,7 +114,7 @@ pub(super) fn merge_effective(
         own: &[&uid_text, instance, host, ppid, endpoint],
         mask: &mask,
         delivery,
-        delivered: &|| merged_config(&(ctx.config)(delivery?)?.files),
+        delivered: &|| (ctx.config)(delivery?)?.merged(),
         // However many files it has, a record keeps at most the values of two.
         values_max: body::VALUES_MAX.min(2 * body::VALUES_MAX / map.len().max(1)),
     };

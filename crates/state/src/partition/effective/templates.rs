@@ -148,7 +148,7 @@ impl Templates {
         }
         let delivered = agent
             .delivery
-            .map_or(Some(Value::Null), |_| (agent.delivered)())?;
+            .map_or(Some(Arc::new(Value::Null)), |_| (agent.delivered)())?;
         let scalars = template.classify(&delivered)?;
         if self.classified.len() >= CLASSIFIED_MAX {
             self.classified.clear();

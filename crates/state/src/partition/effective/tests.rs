@@ -70,7 +70,7 @@ impl Store {
             own: &["x", &own.to_string(), ppid, endpoint],
             mask: &self.mask,
             delivery: delivery.as_ref(),
-            delivered: &|| parse(self.delivered.as_ref()?).ok(),
+            delivered: &|| parse(self.delivered.as_ref()?).ok().map(Arc::new),
             values_max: self.values_max.unwrap_or(VALUES_MAX),
         };
         effective_file("", text.as_bytes(), &reporter, &self.cache, reader)

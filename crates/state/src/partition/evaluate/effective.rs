@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use memchr::memmem;
 use otelconfig::consistency::{Consistency, essentials};
-use otelconfig::family::ConfigMap;
 use otelconfig::value::Value;
 use proto::opamp::AgentConfigMap;
 use proto::store::{self, Match};
 
 use super::Evaluator;
-use crate::partition::config::{merged_config, unstable_keys};
+use crate::partition::Delivered;
+use crate::partition::config::unstable_keys;
 use crate::partition::effective::{Fingerprint, ReportReader};
 
 impl Evaluator<'_> {
@@ -32,18 +32,18 @@ impl Evaluator<'_> {
         match fingerprint.digest {
             Some(digest) if !fingerprint.own.iter().any(is_sent) => {
                 let learned = &self.ctx.body_cache.learned;
-                learned.comparison(sent.hash, digest, || compare(&sent.files, effective()))
+                learned.comparison(sent.hash, digest, || compare(&sent, effective()))
             }
-            _ => compare(&sent.files, effective()),
+            _ => compare(&sent, effective()),
         }
     }
 }
 
-fn compare(sent: &ConfigMap, effective: Option<Value>) -> Match {
-    let Some((delivered, effective)) = merged_config(sent).zip(effective) else {
+fn compare(sent: &Delivered, effective: Option<Value>) -> Match {
+    let Some((delivered, effective)) = sent.merged().zip(effective) else {
         return Match::Unknown;
     };
-    let content = essentials(&delivered, &effective).ignoring(|| unstable_keys(sent));
+    let content = essentials(&delivered, &effective).ignoring(|| unstable_keys(&sent.files));
     match content.consistency() {
         Consistency::Agrees if content.additions().next().is_some() => Match::More,
         Consistency::Agrees => Match::Yes,

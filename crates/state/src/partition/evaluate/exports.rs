@@ -8,15 +8,13 @@ use primitives::memo::Memo;
 use proto::store::{self, DeliveryState};
 
 use super::Evaluator;
-use crate::partition::config::merged_config;
 
-/// Entries of each cache.
-const CACHED_MAX: usize = 16_384;
+/// Whether a delivery exports nothing, by its hash.
+static WITHOUT_EXPORTER: Memo<bool> = Memo::new(16_384);
 
 impl Evaluator<'_> {
     /// Judges the agent once a delivery is applied, and again whenever its effective config changes.
     pub(super) fn check_exports(&mut self) {
-        static FOUND: Memo<bool> = Memo::new(CACHED_MAX);
         let has_news = self.merged.status || self.merged.effective.is_some();
         let delivery = self.agent.delivery.as_ref();
         let Some(delivery) = delivery.filter(|it| has_news && it.state() == DeliveryState::Applied)
@@ -25,20 +23,18 @@ impl Evaluator<'_> {
         };
         // Most deliveries export, and every host may have another effective config to parse.
         self.agent.exports_nothing = self.delivers_no_exporter(delivery) == Some(true)
-            && self.shared(&FOUND, &[], |it| Some(exports_nothing(it))) == Some(true);
+            && self.running().is_some_and(|it| it.exports_nothing);
     }
 
     /// `None` if its config is no longer stored.
     fn delivers_no_exporter(&self, delivery: &store::Delivery) -> Option<bool> {
-        static FOUND: Memo<bool> = Memo::new(CACHED_MAX);
-        let key = Digest::from_slice(&delivery.hash)?;
-        FOUND.get(&key).or_else(|| {
-            let config = merged_config(&(self.ctx.config)(delivery)?.files)?;
-            Some(FOUND.get_or(key, 1, || exports_nothing(&config)))
+        WITHOUT_EXPORTER.try_get_or(Digest::from_slice(&delivery.hash)?, || {
+            let config = (self.ctx.config)(delivery)?.merged()?;
+            Some((exports_nothing(&config), 1))
         })
     }
 }
 
-fn exports_nothing(config: &Value) -> bool {
+pub(super) fn exports_nothing(config: &Value) -> bool {
     is_idle(config) && !Config::of(config).hides_pipelines()
 }

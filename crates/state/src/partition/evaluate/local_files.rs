@@ -5,17 +5,14 @@
 use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason, RevisionNumber};
-use otelconfig::host::{Overlap, Removal, outline};
-use otelconfig::sensitive::exits::{Exits, counters};
-use otelconfig::value::Value;
+use otelconfig::host::{Overlap, Removal};
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use proto::store::{self, DeliveryState, RemovalCheck};
 
 use super::Evaluator;
-use crate::inventory::{effective_key, runs_local_files, stored_overlap};
-use crate::partition::body;
-use crate::partition::config::{merged_config, removals};
+use crate::inventory::{runs_local_files, stored_overlap};
+use crate::partition::config::removals;
 use crate::partition::merge::cut;
 
 /// Entries of each cache. It is enough for two revisions with the most rows of variables.
@@ -23,9 +20,6 @@ const CACHED_MAX: usize = 4_096;
 
 /// Of the names in a leftover's sentence.
 const NAMES_BYTES_MAX: usize = 300;
-
-/// Of the outline in an agent's record. That is about 25 pipelines.
-const OUTLINE_BYTES_MAX: usize = 4 << 10;
 
 impl Evaluator<'_> {
     /// Completes a new delivery.
@@ -84,35 +78,26 @@ impl Evaluator<'_> {
 
     /// `None` if it is unknown what the host has run.
     pub(super) fn first_config(&self) -> Option<store::FirstConfig> {
-        static OUTLINES: Memo<String> = Memo::new(CACHED_MAX);
         let mut first = self.running_config(runs_local_files(&self.agent)?)?;
         if !first.pipelines.is_empty() {
-            let text = |effective: &Value| {
-                let text = outline(effective).map(|it| proto::yaml::to_yaml(&it));
-                Some(
-                    text.filter(|it| it.len() <= OUTLINE_BYTES_MAX)
-                        .unwrap_or_default(),
-                )
-            };
-            first.outline = self.shared(&OUTLINES, &[], text).unwrap_or_default();
+            first.outline = self.running()?.outline.clone();
         }
         Some(first)
     }
 
     pub(super) fn running_config(&self, has_config: bool) -> Option<store::FirstConfig> {
-        static FOUND: Memo<(Exits, Vec<u32>)> = Memo::new(CACHED_MAX);
-        let (Exits { pipelines, masked }, counters) = match has_config {
-            true => self.shared(&FOUND, &[], |it| Some((Exits::of(it)?, counters(it))))?,
-            false => Default::default(),
-        };
-        Some(store::FirstConfig {
-            pipelines,
-            masked,
-            counters,
-            outline: String::new(),
+        let mut config = store::FirstConfig {
             started_ms: self.agent.started_ms,
             offered_ms: self.ctx.now_ms,
-        })
+            ..store::FirstConfig::default()
+        };
+        if has_config {
+            let running = self.running()?;
+            let exits = running.exits.clone()?;
+            (config.pipelines, config.masked) = (exits.pipelines, exits.masked);
+            config.counters = running.counters.clone();
+        }
+        Some(config)
     }
 
     fn first_overlap(&self, delivery: &store::Delivery) -> Overlap {
@@ -122,10 +107,8 @@ impl Evaluator<'_> {
             Some(false) => Overlap::Nothing,
             Some(true) => self
                 .shared(&FOUND, &[&delivery.hash], |effective| {
-                    Some(Overlap::of(
-                        effective,
-                        &merged_config(&(self.ctx.config)(delivery)?.files)?,
-                    ))
+                    let delivered = (self.ctx.config)(delivery)?.merged()?;
+                    Some(Overlap::of(effective, &delivered))
                 })
                 .unwrap_or_default(),
         }
@@ -178,9 +161,10 @@ impl Evaluator<'_> {
             let new = (self.ctx.config)(delivery)?;
             let found = Arc::<[_]>::from(removals(&old.files, &new.files));
 
-            Some(FOUND.get_or(key, 1 + found.len(), || found))
+            let weight = 1 + found.len();
+            Some((found, weight))
         };
-        FOUND.get(&key).or_else(compute).unwrap_or_default()
+        FOUND.try_get_or(key, compute).unwrap_or_default()
     }
 
     /// Empty if the removals have taken effect. `None` if there is nothing to check, or no config to check it in.
@@ -199,32 +183,5 @@ impl Evaluator<'_> {
                 }),
             )
         })
-    }
-
-    /// Judges the effective config, unless the cache has the result for the same config and `inputs`.
-    pub(super) fn shared<T: Clone>(
-        &self,
-        cache: &Memo<T>,
-        inputs: &[&[u8]],
-        judge: impl FnOnce(&Value) -> Option<T>,
-    ) -> Option<T> {
-        let effective = Some(effective_key(&self.agent)).filter(|it| !it.is_empty())?;
-        let key = Digest::of(
-            "muster.local.v1",
-            &[inputs, &[effective.as_bytes()]].concat(),
-        );
-        cache.get(&key).or_else(|| {
-            let result = judge(&self.effective_config()?)?;
-            Some(cache.get_or(key, 1, || result))
-        })
-    }
-
-    /// A Supervisor reports none if the merged config has not changed, as when a local file undoes the whole change.
-    fn effective_config(&self) -> Option<Value> {
-        let message = self.report.message.as_deref();
-        match message.and_then(|it| it.effective_config.as_ref()?.config_map.as_ref()) {
-            Some(reported) => super::effective::document(reported),
-            None => body::merged(self.agent.effective.as_ref()?, self.ctx.body),
-        }
     }
 }

@@ -45,6 +45,7 @@ mod local_files;
 mod package;
 mod queues;
 mod restart;
+mod running;
 mod startup;
 
 pub(super) use decide::changes_owner;
