@@ -37,7 +37,7 @@ def halt(programs: Programs) -> Iterator[Figure]:
         cluster.cli("rollout", "start", "edge", "--plan=long", "--yes")
 
         for _ in range(ROUNDS):
-            wait_for("an open wave", lambda: cluster.json("rollout", "get", "edge")["state"] == "running")
+            wait_for("the rollout", lambda: "RUNNING" in cluster.json("rollout", "get", "edge")["rollout_state"])
             leaders = {group["name"]: group["leader"] for group in cluster.json("cluster", "status")["groups"]}
             frozen = next(it["pid"] for it in cluster.members("nodes") if it["id"] != leaders["control"])
             os.kill(frozen, signal.SIGSTOP)

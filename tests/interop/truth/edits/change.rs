@@ -295,7 +295,7 @@ fn is_ready_for_promotion(rollout: &Value) -> bool {
     let mut checks = waves.flat_map(|it| [&it["evidence"]["flow"], &it["evidence"]["leaks"]]);
     let mut reasons = items(&rollout["waitingReasons"]);
     reasons.any(|it| it.to_string().contains("REASON_KIND_PROMOTION"))
-        && checks.all(|it| it["waiting"].is_null())
+        && checks.all(|it| it.is_null() || it["waiting"] == 0)
 }
 
 /// Running out of time is no failure here: the caller then finds the harm.
