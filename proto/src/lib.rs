@@ -103,9 +103,9 @@ pub use generated::opamp::proto::v1 as opamp;
 /// For gateways, which drop the error texts that nodes would not keep.
 pub use fleet::usage::errors::keeps_detail;
 /// The names of the components that count sensitive data.
-pub use otelconfig::sensitive::branch as counting;
+pub use otelconfig::add::sensitive::branch as counting;
 /// The names that a Supervisor config and the own-metrics reader share.
-pub use otelconfig::telemetry;
+pub use otelconfig::add::telemetry;
 /// The duration grammar, for crates that do not depend on `fleet`.
 pub use primitives::duration;
 

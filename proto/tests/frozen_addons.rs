@@ -61,7 +61,7 @@ fn the_delivery_hash_of_a_combination_stays() {
             otelconfig::family::ConfigFile { body, content_type },
         )
     };
-    let [one, other] = ["nginx", "syslog"].map(|it| otelconfig::addon::File::Config.of(it));
+    let [one, other] = ["nginx", "syslog"].map(|it| otelconfig::add::addon::File::Config.of(it));
     let config = ["collector.yaml", &one, &other].map(file).into();
     assert_eq!(
         otelconfig::family::delivery_hash(&config).to_hex(),

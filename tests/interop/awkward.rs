@@ -191,8 +191,9 @@ async fn obey(
                 let parsed = files
                     .into_iter()
                     .map(|(name, it)| (name, proto::yaml::parse(&it).unwrap()));
-                let merged =
-                    proto::yaml::to_yaml(&otelconfig::merge::merge(&parsed.collect()).unwrap());
+                let merged = proto::yaml::to_yaml(
+                    &otelconfig::read::merge::merge(&parsed.collect()).unwrap(),
+                );
                 AgentToServer {
                     effective_config: Some(effective(&merged)),
                     ..agent.status(&hash, RemoteConfigStatuses::Applied, "")

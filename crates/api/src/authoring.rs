@@ -10,7 +10,7 @@ use control::ops::rehearsal::{self, Rehearsal, Rehearsed};
 use control::survey::vocabulary::{self, Component};
 use fleet::governance::actor::Act;
 use manifest::text_diff;
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use primitives::selector::Selector;
 use proto::api;
 use proto::api::authoring_service_server::AuthoringService;

@@ -5,7 +5,7 @@ use control::leaks::incidents::{self, EXPLANATION_BYTES_MAX};
 use control::leaks::{self, Leaks, Request};
 use fleet::usage::counts::KEPT_MS;
 use formats::certificate::period::Statement;
-use otelconfig::overlay::PREFIX;
+use otelconfig::add::overlay::PREFIX;
 use partition::control::Documents;
 use partition::ledger::{now_ms, once};
 use proto::api;

@@ -7,7 +7,7 @@ use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
 use formats::render;
 use manifest::policy_text;
-use otelconfig::overlay::{PREFIX, qualified};
+use otelconfig::add::overlay::{PREFIX, qualified};
 use partition::control::Documents;
 use partition::control::overlays::fleet_policy;
 use proto::api::overlay_service_server::OverlayService;

@@ -195,7 +195,7 @@ fn composed(
             content_type: file.content_type,
             ..Default::default()
         };
-        if !reads_overlays && otelconfig::overlay::is_file(&file.name) {
+        if !reads_overlays && otelconfig::add::overlay::is_file(&file.name) {
             secrets::hide_in_file(&mut file);
         }
         files.push(file);

@@ -4,8 +4,8 @@ use control::revisions::checks;
 use fleet::governance::actor::Act;
 use fleet::rollout::Check;
 use manifest::{FamilySpec, Manifest};
-use otelconfig::redact::{literal_secrets, redact, redact_text};
-use otelconfig::variables::Mask;
+use otelconfig::add::variables::Mask;
+use otelconfig::read::redact::{literal_secrets, redact, redact_text};
 use partition::control::files;
 use partition::control::{Documents, masks};
 use partition::merged_config;
@@ -47,9 +47,9 @@ pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
     let warn = |role: &otelconfig::family::Role| {
         // Skip the generated files, which the family's author cannot change.
         let mut authored = role.config.clone();
-        authored.retain(|key, _| !otelconfig::overlay::is_file(key));
+        authored.retain(|key, _| !otelconfig::add::overlay::is_file(key));
         if family.settings.telemetry.is_some() {
-            authored.remove(otelconfig::telemetry::FILE);
+            authored.remove(otelconfig::add::telemetry::FILE);
         }
         let configs = [&authored, &role.baseline]
             .into_iter()
@@ -127,7 +127,7 @@ pub(super) fn hide_in_agent(detail: &mut api::AgentDetail, documents: &Documents
 /// For a team that may read its own family's secrets. Overlays belong to no team.
 pub(super) fn hide_in_overlays(detail: &mut api::AgentDetail) {
     let delivered = detail.delivered.iter_mut();
-    let overlays = delivered.filter(|file| otelconfig::overlay::is_file(&file.name));
+    let overlays = delivered.filter(|file| otelconfig::add::overlay::is_file(&file.name));
     overlays.chain(&mut detail.effective).for_each(hide_in_file);
 }
 
@@ -135,7 +135,7 @@ pub(super) fn hide_in_overlays(detail: &mut api::AgentDetail) {
 pub(super) fn hide_overlays_in_family(detail: &mut api::FamilyDetail) {
     let roles = detail.revision.iter_mut().flat_map(|it| &mut it.roles);
     let files = roles.flat_map(|role| &mut role.config);
-    let overlays = files.filter(|file| otelconfig::overlay::is_file(&file.name));
+    let overlays = files.filter(|file| otelconfig::add::overlay::is_file(&file.name));
     overlays.for_each(hide_in_file);
 }
 
@@ -183,7 +183,7 @@ pub(super) fn hide_in_groups(response: &mut api::GroupAgentsResponse) {
 pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>, hidden: Hidden) {
     let is_hidden = |name: &str| match hidden {
         Hidden::Nothing => false,
-        Hidden::Overlays => otelconfig::overlay::is_file(name),
+        Hidden::Overlays => otelconfig::add::overlay::is_file(name),
         Hidden::All => true,
     };
     let files = roles.flat_map(|role| &mut role.config);

@@ -8,7 +8,7 @@ use control::documents::lookup;
 use control::typed;
 use fleet::flows::history::{DAY, HOUR, History, Point, Sample};
 use fleet::flows::{Mean, Subject};
-use otelconfig::overlay::PREFIX;
+use otelconfig::add::overlay::PREFIX;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
 use proto::{api, store};

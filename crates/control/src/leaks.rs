@@ -21,9 +21,9 @@ use std::collections::BTreeMap;
 
 use fleet::governance::grants::TEAM_LABEL;
 use fleet::reasons::AgentCondition;
-use otelconfig::overlay::{Overlay, PREFIX, qualified};
-use otelconfig::sensitive::status::Status;
-use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::add::overlay::{Overlay, PREFIX, qualified};
+use otelconfig::add::sensitive::status::Status;
+use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
 use partition::Partition;
 use partition::control::Documents;
 use partition::ledger::now_ms;

@@ -30,8 +30,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::rollout::{PlanSpec, Rollout};
-use otelconfig::components;
 use otelconfig::family::Role;
+use otelconfig::judge::components;
 use partition::Candidate;
 use partition::client::Unreadable;
 use partition::control::{self, Documents, Settings, plan_to_store};
@@ -304,7 +304,7 @@ impl<'a> Inputs<'a> {
         comparer.compare(&destinations, shown)?;
         shown.restart_risks = comparer.restart_risks(&destinations)?.into_api();
         for (role, cleared) in &comparer.cleared {
-            if let Some(message) = otelconfig::host::describe_cleared(cleared) {
+            if let Some(message) = otelconfig::read::host::describe_cleared(cleared) {
                 shown.findings.push(crate::revisions::checks::warning(
                     api::FindingKind::Agents,
                     role,

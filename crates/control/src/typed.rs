@@ -7,8 +7,8 @@ use fleet::reasons::{Located, Waiting};
 use fleet::rollout::{Check, CheckSpec, OnStop, State, Verdict, WaveSpec};
 use fleet::versions::Spread;
 use fleet::waves::Size;
-use otelconfig::diff::{Change, Kind};
-use otelconfig::redact::redact_text;
+use otelconfig::judge::diff::{Change, Kind};
+use otelconfig::read::redact::redact_text;
 use proto::{api, store};
 
 pub use effects::Effects;

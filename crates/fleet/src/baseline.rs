@@ -12,9 +12,9 @@
 use std::sync::LazyLock;
 
 use crate::offer::{Failure, State, failure_of};
-use otelconfig::components::Available;
 use otelconfig::family::{default_baseline, delivery_hash, nop_baseline};
-use otelconfig::model::NOP;
+use otelconfig::judge::components::Available;
+use otelconfig::read::model::NOP;
 use primitives::digest::Digest;
 
 /// A Supervisor turns this feature gate on if the collector has it, and otherwise needs the `nop` components.
@@ -22,7 +22,7 @@ pub const NO_PIPELINES_GATE: &str = "service.AllowNoPipelines";
 
 /// Whether a collector of this `service.version` predates [`NO_PIPELINES_GATE`].
 pub fn needs_pipeline(version: &str) -> bool {
-    otelconfig::telemetry::is_before(version, (0, 122))
+    otelconfig::add::telemetry::is_before(version, (0, 122))
 }
 
 /// What an agent gets for a role's `baseline`. The default has two forms, and an agent keeps that of its `last` offer.

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::reasons::DeliveryFilter;
 use crate::usage::components::{Key, Kind, Sum};
-use otelconfig::model::SIGNALS;
-use otelconfig::search::{Peer, Route, Routes};
+use otelconfig::read::model::SIGNALS;
+use otelconfig::read::search::{Peer, Route, Routes};
 
 pub use map::{Edge, Gateways, Map, Node, Place, Traffic, draw};
 pub use totals::{Mean, Subject, Totals, totals};

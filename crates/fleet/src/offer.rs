@@ -77,7 +77,7 @@ pub struct Situation<'a> {
     pub refused: &'a [Digest],
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
-    /// It is an opamp-bridge, and there is a [`otelconfig::bridge::Obstacle`] to sending it this config.
+    /// It is an opamp-bridge, and there is a [`otelconfig::read::bridge::Obstacle`] to sending it this config.
     pub many_collectors: bool,
     /// Two agents speak with its uid.
     pub duplicate: bool,

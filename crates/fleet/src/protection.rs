@@ -12,7 +12,7 @@ mod rules;
 mod tests;
 mod verdict;
 
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 use serde::{Deserialize, Serialize};
 
 pub use rules::{Agent, Agreement, Compliance, Sent, foresee, has_counter, judge};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::usage::episodes::{QUEUE_BUSY, QUEUE_FULL};
-use otelconfig::durability::queue_storage;
-use otelconfig::model::{Config, Kind, Output, type_of};
-use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::add::durability::queue_storage;
+use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::read::model::{Config, Kind, Output, type_of};
 use otelconfig::value::Value;
 
 /// A queue's size includes the requests in flight. This is the collector's default `num_consumers`.

@@ -7,7 +7,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use otelconfig::model::{Kind, PIPELINES};
+use otelconfig::read::model::{Kind, PIPELINES};
 use otelconfig::value::{Path, Segment, Value};
 
 use crate::yaml_file::YamlFile;
@@ -155,7 +155,7 @@ impl ConfigFile {
 
     /// Whether it only adds settings to another config. A chart or a reference could supply pipelines.
     pub(crate) fn is_fragment(&self) -> bool {
-        let expanded = self.config().as_map().map(otelconfig::merge::expand);
+        let expanded = self.config().as_map().map(otelconfig::read::merge::expand);
         let config = Value::Map(expanded.unwrap_or_default());
         matches!(self.form(), Form::Plain | Form::ConfigMap)
             && config.at(&PIPELINES).is_none()
@@ -188,7 +188,7 @@ impl ConfigFile {
     /// The config without these components, and without what a rendering has marked.
     pub(crate) fn without(&self, mut components: BTreeSet<(Kind, String)>) -> Value {
         components.extend(self.rendered().into_iter().map(|(kind, id, _)| (kind, id)));
-        let mut config = otelconfig::overlay::without(self.config(), &components);
+        let mut config = otelconfig::add::overlay::without(self.config(), &components);
         let (file, document, path) = self.innermost();
         marks::restore(&mut config, file, document, &path);
         config

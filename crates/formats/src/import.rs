@@ -7,12 +7,12 @@ mod telemetry;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::host;
-pub use otelconfig::import::Import;
-use otelconfig::import::{Source, import};
-use otelconfig::model::PIPELINES;
-use otelconfig::sensitive::masks;
-use otelconfig::telemetry::{FILE, OWN_READER_ATTRIBUTE};
+use otelconfig::add::sensitive::masks;
+use otelconfig::add::telemetry::{FILE, OWN_READER_ATTRIBUTE};
+use otelconfig::read::host;
+pub use otelconfig::read::import::Import;
+use otelconfig::read::import::{Source, import};
+use otelconfig::read::model::PIPELINES;
 use otelconfig::value::{Map, Value};
 use primitives::selector::Selector;
 use proto::api;
@@ -180,13 +180,13 @@ fn source(detail: &api::AgentDetail) -> Option<(Source<'_>, bool)> {
     let whole = whole.filter(|it| it.as_map().is_some())?;
     let mut effective = without_overlays(&whole, detail);
     let has_start_queues = effective
-        .at(&["extensions", otelconfig::durability::STORAGE])
+        .at(&["extensions", otelconfig::add::durability::STORAGE])
         .is_some();
     if has_start_queues && detail.delivered.is_empty() {
         host::remove_start_queues(&mut effective);
     }
     let attributes = detail.attributes.iter();
-    let has_counter = *otelconfig::sensitive::branch::without(&whole) != whole;
+    let has_counter = *otelconfig::add::sensitive::branch::without(&whole) != whole;
     let source = Source {
         name: detail.agent.as_ref().map_or("", |it| &it.name),
         effective,
@@ -201,16 +201,16 @@ fn without_overlays(config: &Value, detail: &api::AgentDetail) -> Value {
     let files = detail
         .delivered
         .iter()
-        .filter(|it| otelconfig::overlay::is_file(&it.name));
+        .filter(|it| otelconfig::add::overlay::is_file(&it.name));
     let bodies = files.filter_map(|it| Some((it.name.clone(), proto::yaml::parse(&it.body).ok()?)));
-    let added = otelconfig::merge::merge(&bodies.collect());
-    let added = otelconfig::overlay::defined(&added.unwrap_or_default());
-    otelconfig::overlay::without(config, &(&added | &masks::generated(config)))
+    let added = otelconfig::read::merge::merge(&bodies.collect());
+    let added = otelconfig::add::overlay::defined(&added.unwrap_or_default());
+    otelconfig::add::overlay::without(config, &(&added | &masks::generated(config)))
 }
 
-/// Keeps the reported config files that the collector actually runs. See [`otelconfig::merge::in_effect`].
+/// Keeps the reported config files that the collector actually runs. See [`otelconfig::read::merge::in_effect`].
 pub fn in_effect(effective: &[api::ConfigFile]) -> Vec<api::ConfigFile> {
-    let files = otelconfig::merge::in_effect(effective, |file| &file.name);
+    let files = otelconfig::read::merge::in_effect(effective, |file| &file.name);
     files.cloned().collect()
 }
 
@@ -220,7 +220,7 @@ fn merged(files: &[api::ConfigFile]) -> Option<Value> {
         Some((file.name.clone(), body.filter(|_| file.note.is_empty())?))
     };
     let bodies: Option<BTreeMap<_, _>> = files.iter().map(parse).collect();
-    otelconfig::merge::merge(&bodies?).ok()
+    otelconfig::read::merge::merge(&bodies?).ok()
 }
 
 /// A selector for this agent's host.

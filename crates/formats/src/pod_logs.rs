@@ -4,7 +4,7 @@
 //! Starting at the beginning instead would send every old line again on a first install. A managed pod therefore notes when
 //! the first pod with its state came to the node, and the receiver reads from the beginning and drops what is older.
 
-use otelconfig::model::{Kind, is_same_type, type_of};
+use otelconfig::read::model::{Kind, is_same_type, type_of};
 use otelconfig::value::Value;
 use serde_json::json;
 

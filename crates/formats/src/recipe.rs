@@ -17,8 +17,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use otelconfig::drops::SIGNALS;
-use otelconfig::model::{Config, Kind, is_same_type, type_of};
+use otelconfig::judge::drops::SIGNALS;
+use otelconfig::read::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
 use primitives::advice::Advice;
 

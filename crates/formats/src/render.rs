@@ -13,8 +13,8 @@ pub mod workloads;
 
 use std::collections::BTreeSet;
 
-use otelconfig::model::{Config, EXTENSIONS, Kind};
-use otelconfig::sensitive::{branch, masks, sources};
+use otelconfig::add::sensitive::{branch, masks, sources};
+use otelconfig::read::model::{Config, EXTENSIONS, Kind};
 use otelconfig::value::Value;
 use proto::api::{OverlayRef, RenderOverlaysRequest, RenderOverlaysResponse};
 
@@ -128,7 +128,7 @@ pub fn render(
 
 fn excluded_configs(request: &RenderOverlaysRequest) -> impl Iterator<Item = &str> {
     let all = request.exclude.iter().map(String::as_str);
-    all.filter(|it| !it.starts_with(otelconfig::overlay::PREFIX))
+    all.filter(|it| !it.starts_with(otelconfig::add::overlay::PREFIX))
 }
 
 /// Each name must fit one config, because a word such as `ConfigMap` would leave them all unmasked.

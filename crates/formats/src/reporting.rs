@@ -4,9 +4,9 @@ pub mod pod;
 
 use std::collections::BTreeMap;
 
-use otelconfig::import::remove_reporting;
-use otelconfig::merge;
-use otelconfig::telemetry::{OWN_READER_ATTRIBUTE, Telemetry};
+use otelconfig::add::telemetry::{OWN_READER_ATTRIBUTE, Telemetry};
+use otelconfig::read::import::remove_reporting;
+use otelconfig::read::merge;
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 

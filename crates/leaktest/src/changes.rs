@@ -1,6 +1,6 @@
 //! Changes in collector releases that leave a config valid, but make it do something else.
 
-use otelconfig::model::{Config, Kind, is_same_type, type_of};
+use otelconfig::read::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::Value;
 use primitives::selector::Version;
 use proto::api::VersionCount;

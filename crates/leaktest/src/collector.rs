@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use primitives::selector::Version;
 use proto::api::TestedBinary;
 use ring::digest;

@@ -6,10 +6,10 @@ mod shown;
 
 use std::collections::BTreeSet;
 
-use otelconfig::addon::{self, File};
+use otelconfig::add::addon::{self, File};
 use otelconfig::family::ConfigMap;
-use otelconfig::leak_test::Signal;
-use otelconfig::model::{Config, Kind, Pipeline};
+use otelconfig::judge::leak_test::Signal;
+use otelconfig::read::model::{Config, Kind, Pipeline};
 use proto::api::RunSampleResponse;
 use serde_json::Value;
 

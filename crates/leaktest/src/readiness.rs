@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::baseline::NO_PIPELINES_GATE;
-use otelconfig::components::{self, Available, Used};
 use otelconfig::family::{ConfigFile, ConfigMap, default_baseline};
-use otelconfig::leak_test::LeakTest;
-use otelconfig::model::{Kind, is_same_type};
+use otelconfig::judge::components::{self, Available, Used};
+use otelconfig::judge::leak_test::LeakTest;
+use otelconfig::read::model::{Kind, is_same_type};
 use otelconfig::value::Value;
 use proto::api::{
     LeakTestResult, Readiness, RoleReadiness, StableConfig, StableTest, TestOutcome, UpgradeProblem,
@@ -224,7 +224,7 @@ fn merged(config: &ConfigMap) -> Value {
         Some((name.clone(), proto::yaml::parse(&file.body).ok()?))
     };
     let bodies: BTreeMap<_, _> = config.iter().filter_map(parse).collect();
-    otelconfig::merge::merge(&bodies).unwrap_or_default()
+    otelconfig::read::merge::merge(&bodies).unwrap_or_default()
 }
 
 fn read_components(listed: &Value) -> (Available, Vec<(Kind, String, String)>) {

@@ -6,7 +6,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use otelconfig::leak_test::{Field, Shape, Signal, is_integer};
+use otelconfig::judge::leak_test::{Field, Shape, Signal, is_integer};
 use serde_json::{Value, json};
 
 use crate::otlp::{self, METRIC_TYPES};
@@ -224,7 +224,7 @@ mod tests {
     fn each_field_has_the_value_in_a_place_of_its_own() {
         let (records, value) = (Records { now_seconds: 1 }, "4111111111111111");
         let (finder, mut seen) = (crate::finder::Finder::any_form(value), BTreeSet::new());
-        for field in otelconfig::leak_test::fields() {
+        for field in otelconfig::judge::leak_test::fields() {
             assert!(!finder.is_in(&records.control(field.signal)));
             for probe in records.probes(field, &[value]) {
                 assert!(finder.is_in(&probe), "{field}: {probe}");

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::leak_test::{Field, LeakTest};
+use otelconfig::judge::leak_test::{Field, LeakTest};
 use proto::api::{Leak, LeakTestResult, TestOutcome};
 
 use crate::rig::Rig;

@@ -9,9 +9,9 @@ mod sample;
 use std::collections::{BTreeMap, BTreeSet};
 
 use otelconfig::family::ConfigMap;
-use otelconfig::leak_test::Signal;
-use otelconfig::merge;
-use otelconfig::model::{self, Config, Graph, Kind, Output, Trait, type_of};
+use otelconfig::judge::leak_test::Signal;
+use otelconfig::read::merge;
+use otelconfig::read::model::{self, Config, Graph, Kind, Output, Trait, type_of};
 use otelconfig::value::{Map, Value};
 
 use crate::references;
@@ -67,7 +67,7 @@ impl Rig {
     pub fn of(config: &ConfigMap) -> Result<Rig, String> {
         let config =
             merged(config).map_err(|error| format!("The config cannot be read: {error}"))?;
-        let own = otelconfig::sensitive::branch::without(&config);
+        let own = otelconfig::add::sensitive::branch::without(&config);
         let config = Config::of(&own);
         if !config.shows_pipelines() {
             return Err("The config has no pipelines of its own".to_owned());
@@ -243,7 +243,7 @@ impl Rig {
     /// The attribute keys that the processors' settings name.
     pub(crate) fn named_keys(&self) -> Vec<String> {
         // What an overlay allows is in its preview and its certificate, and must not block the teams' rollouts.
-        let allowed = otelconfig::sensitive::allowed_names(&self.processors);
+        let allowed = otelconfig::add::sensitive::allowed_names(&self.processors);
         let mut named = keys::named(&Value::Map(self.processors.clone()));
         named.retain(|key| !allowed.iter().any(|it| it.is_match(key)));
         named

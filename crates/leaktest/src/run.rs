@@ -5,7 +5,7 @@ use std::io;
 use std::time::SystemTime;
 
 use http::StatusCode;
-use otelconfig::leak_test::{Field, LeakTest, Signal, is_integer};
+use otelconfig::judge::leak_test::{Field, LeakTest, Signal, is_integer};
 use proto::api::{LeakTestResult, TestOutcome};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};

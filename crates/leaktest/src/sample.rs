@@ -9,7 +9,7 @@ use std::io;
 
 use bytes::Bytes;
 use http::StatusCode;
-use otelconfig::leak_test::Signal;
+use otelconfig::judge::leak_test::Signal;
 use proto::api::{RunSampleResponse, SampleOutput, TestedBinary};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
 use http::StatusCode;
-use otelconfig::leak_test::Signal;
+use otelconfig::judge::leak_test::Signal;
 use serde_json::Value;
 
 use crate::collector::{Collector, Process};

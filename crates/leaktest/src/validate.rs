@@ -12,7 +12,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use otelconfig::family::ConfigMap;
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use otelconfig::value::Value;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;

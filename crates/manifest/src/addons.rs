@@ -7,7 +7,7 @@ pub(super) use copies::left_behind;
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, ADDONS_MAX, Addon, File, PREFIX};
+use otelconfig::add::addon::{self, ADDONS_MAX, Addon, File, PREFIX};
 use otelconfig::family::{ConfigFile, Role, check_name};
 use otelconfig::value::{Map, Value};
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use otelconfig::add::variables::Variables;
 use otelconfig::family::{ConfigMap, Role};
-use otelconfig::validate::Policy;
+use otelconfig::judge::validate::Policy;
 use otelconfig::value::Value;
-use otelconfig::variables::Variables;
 use primitives::selector::{Selector, Test};
 use proto::yaml::{self, Budget, Size};
 use state::control::variables::Template;

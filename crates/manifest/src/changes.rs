@@ -9,10 +9,10 @@ pub use edit::Edit;
 
 use std::collections::BTreeSet;
 
-use otelconfig::addon;
+use otelconfig::add::addon;
 use otelconfig::collector::Collector;
-use otelconfig::diff::{Change, Kind, redact_changes};
 use otelconfig::family::delivery_hash;
+use otelconfig::judge::diff::{Change, Kind, redact_changes};
 use otelconfig::value::{Map, Path, Segment, Value};
 use primitives::digest::Digest;
 
@@ -221,7 +221,7 @@ fn role_order(before: &FamilySpec, after: &FamilySpec) -> Option<Change> {
     })
 }
 
-/// Unlike [`otelconfig::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
+/// Unlike [`otelconfig::judge::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
 fn compare(before: Option<&Value>, after: Option<&Value>, path: Path, changes: &mut Vec<Change>) {
     match (before, after) {
         _ if before == after => {}

@@ -7,14 +7,14 @@ mod sources;
 use std::collections::BTreeMap;
 
 use fleet::desired_state::OwnerChange;
-use otelconfig::census::Census;
+use otelconfig::add::variables::{Values, Variables, may_refer, row_names, substitute};
 use otelconfig::family::{ConfigMap, Role};
-use otelconfig::policy::{FleetPolicy, check_destinations};
-use otelconfig::restart::{self, Risk};
-use otelconfig::search::Allowlist;
-use otelconfig::validate::{self, Policy, Severity, check_policies};
+use otelconfig::judge::census::Census;
+use otelconfig::judge::policy::{FleetPolicy, check_destinations};
+use otelconfig::judge::restart::{self, Risk};
+use otelconfig::judge::validate::{self, Policy, Severity, check_policies};
+use otelconfig::read::search::Allowlist;
 use otelconfig::value::Value;
-use otelconfig::variables::{Values, Variables, may_refer, row_names, substitute};
 use proto::api::{self, Finding, FindingKind};
 use state::bridge::resource_keys;
 use state::control::variables::{Merged, Template};
@@ -107,10 +107,10 @@ pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
         let files = role.config.values();
         let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
         let found = bodies.flat_map(|body| {
-            let quoted = (telemetry.errors).then(|| otelconfig::telemetry::quoted_data(&body));
-            let hidden = (telemetry.bytes).then(|| otelconfig::telemetry::hidden_bytes(&body));
+            let quoted = (telemetry.errors).then(|| otelconfig::add::telemetry::quoted_data(&body));
+            let hidden = (telemetry.bytes).then(|| otelconfig::add::telemetry::hidden_bytes(&body));
             [
-                otelconfig::telemetry::blind_spots(&body),
+                otelconfig::add::telemetry::blind_spots(&body),
                 hidden.unwrap_or_default(),
                 quoted.unwrap_or_default(),
             ]
@@ -270,7 +270,7 @@ fn bridge_role(role: &Role) -> Vec<validate::Finding> {
 /// Rules apply to each collector of a bridge.
 fn policy_findings(merged: &Value, policies: &[Policy]) -> Vec<validate::Finding> {
     let check = |(path, config)| validate::within(&path, check_policies(config, policies));
-    let configs = otelconfig::bridge::configs(merged).into_iter();
+    let configs = otelconfig::read::bridge::configs(merged).into_iter();
     configs.flat_map(check).collect()
 }
 
@@ -333,7 +333,7 @@ fn config(
         )
     };
     let bodies: BTreeMap<String, Value> = written.iter().map(rendered).collect();
-    let Ok(config) = otelconfig::merge::merge(&bodies) else {
+    let Ok(config) = otelconfig::read::merge::merge(&bodies) else {
         let message = format!("its {key} cannot be merged: each file has to be a map");
         return vec![validate::Finding::error(
             otelconfig::value::Path::root(),
@@ -342,10 +342,12 @@ fn config(
     };
     let mut findings: Vec<_> = bodies.values().flat_map(validate::check_file).collect();
     findings.extend(validate::check_nested_keys(&bodies));
-    findings.extend(match bodies.values().any(otelconfig::bridge::is_resource) {
-        true => validate::check_resources(&bodies),
-        false => validate::validate(&config),
-    });
+    findings.extend(
+        match bodies.values().any(otelconfig::read::bridge::is_resource) {
+            true => validate::check_resources(&bodies),
+            false => validate::validate(&config),
+        },
+    );
     findings.extend(policy_findings(&config, policies));
     findings
 }
@@ -458,7 +460,7 @@ fn destinations(
     let check = |(path, config)| {
         validate::within(&path, check_destinations(config, allowed, refuses_unknown))
     };
-    let collectors = otelconfig::bridge::configs(merged).into_iter();
+    let collectors = otelconfig::read::bridge::configs(merged).into_iter();
     collectors.flat_map(check).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, File};
+use otelconfig::add::addon::{self, File};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::value::{Map, Value};
 
@@ -51,13 +51,13 @@ pub(super) fn body(
             let mut config = ConfigMap::new();
             for (name, value) in named {
                 match value.as_str() {
-                    _ if name == otelconfig::overlay::FILE => reader.mistake(
+                    _ if name == otelconfig::add::overlay::FILE => reader.mistake(
                         join(at, key),
                         format!(
                             "has the file `{name}`, which Muster generates from overlays: remove it"
                         ),
                     ),
-                    _ if name.starts_with(otelconfig::addon::PREFIX) => reader.mistake(
+                    _ if name.starts_with(otelconfig::add::addon::PREFIX) => reader.mistake(
                         join(at, key),
                         format!(
                             "has the file `{name}`, whose name is reserved for `addons`: rename it"
@@ -97,9 +97,9 @@ pub fn written_config(role: &Role, addon: Option<&str>) -> Value {
         Some(name) => *key == File::Config.of(name),
         None => {
             addon::owner(key).is_none()
-                && key != otelconfig::telemetry::FILE
-                && !otelconfig::durability::is_file(key)
-                && !otelconfig::overlay::is_file(key)
+                && key != otelconfig::add::telemetry::FILE
+                && !otelconfig::add::durability::is_file(key)
+                && !otelconfig::add::overlay::is_file(key)
         }
     });
     state::partition::merged_config(&files).unwrap_or_default()

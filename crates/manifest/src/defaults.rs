@@ -3,13 +3,13 @@
 //! The server composes them into a revision as it does overlays, so they change no manifest's hash. They are
 //! [`Extras`], so they never refuse a config, and an agent that cannot run one gets the others.
 
-use otelconfig::addon;
-use otelconfig::durability::{self, Durability};
-use otelconfig::family::ability::{Abilities, Extras};
-use otelconfig::family::{ConfigMap, Role};
-use otelconfig::telemetry::{
+use otelconfig::add::addon;
+use otelconfig::add::durability::{self, Durability};
+use otelconfig::add::telemetry::{
     self, DEFAULT_INTERVAL_MS, RECOMMENDED_INTERVAL_MS, Telemetry, quoted_data,
 };
+use otelconfig::family::ability::{Abilities, Extras};
+use otelconfig::family::{ConfigMap, Role};
 use otelconfig::value::{Map, Value};
 use state::control::{Declined, Settings};
 use state::partition::merged_config;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use fleet::waves::Size;
-use otelconfig::drops::{self, SIGNALS};
 use otelconfig::family::Role;
-use otelconfig::model::{Config, Kind};
+use otelconfig::judge::drops::{self, SIGNALS};
+use otelconfig::read::model::{Config, Kind};
 use otelconfig::value::{Map, Value};
 use primitives::share::WHOLE;
 use state::control::Settings;

@@ -1,7 +1,7 @@
 //! `spec.durability` of a family, and the config file that it adds to each role.
 
-use otelconfig::addon::{self, File};
-use otelconfig::durability::{Durability, Edition, FILE, for_addon, is_file};
+use otelconfig::add::addon::{self, File};
+use otelconfig::add::durability::{Durability, Edition, FILE, for_addon, is_file};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::value::{Map, Value};
 use state::control::Declined;
@@ -88,7 +88,7 @@ pub(super) fn default_files(durability: &Durability, role: &Role) -> ConfigMap {
     generated.unwrap_or_default()
 }
 
-type Generate = fn(&Durability, &str, &Value) -> Result<Map, otelconfig::durability::Error>;
+type Generate = fn(&Durability, &str, &Value) -> Result<Map, otelconfig::add::durability::Error>;
 
 fn add_files(durability: &Durability, role: &mut Role, generate: Generate) -> Result<(), String> {
     let addons = addon::take(&mut role.config);
@@ -119,7 +119,7 @@ fn add_file(durability: &Durability, role: &mut Role, generate: Generate) -> Res
         file(generated.clone(), durability.edition()),
     );
     let merged = merged_config(&role.config).unwrap_or_default();
-    otelconfig::overlay::verify(&own, &generated, &merged).map_err(|_| {
+    otelconfig::add::overlay::verify(&own, &generated, &merged).map_err(|_| {
         format!("a file that is merged after `{FILE}` replaces its settings: give that file a name that sorts earlier")
     })
 }
@@ -200,10 +200,10 @@ pub(super) fn protect_added(config: &ConfigMap, merged: &Map, generated: Map) ->
     let Some(file) = config.get(FILE) else {
         return generated;
     };
-    let whole = Value::Map(otelconfig::merge::over(merged.clone(), &generated));
-    otelconfig::merge::over(
+    let whole = Value::Map(otelconfig::read::merge::over(merged.clone(), &generated));
+    otelconfig::read::merge::over(
         generated,
-        &otelconfig::durability::for_added_components(&whole, Edition::of(&file.body)),
+        &otelconfig::add::durability::for_added_components(&whole, Edition::of(&file.body)),
     )
 }
 

@@ -1,7 +1,7 @@
 //! `spec.exceptions` of an overlay or a policy.
 
-use otelconfig::exception::{Exception, parse_day};
 use otelconfig::family::check_name;
+use otelconfig::judge::exception::{Exception, parse_day};
 use otelconfig::value::{Map, Value};
 use primitives::selector::Selector;
 

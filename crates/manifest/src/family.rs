@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
-use otelconfig::components;
 use otelconfig::family::ability::Extras;
 use otelconfig::family::{self, Role};
-use otelconfig::validate::Policy;
+use otelconfig::judge::components;
+use otelconfig::judge::validate::Policy;
 use otelconfig::value::{Map, Value};
 
 use super::config_files::body;

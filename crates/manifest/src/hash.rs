@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
-use otelconfig::components;
-use otelconfig::leak_test::LeakTest;
-use otelconfig::model::Kind;
-use otelconfig::telemetry::Telemetry;
-use otelconfig::validate::{Policy, Rule};
-use otelconfig::variables::{Values, Variables};
+use otelconfig::add::telemetry::Telemetry;
+use otelconfig::add::variables::{Values, Variables};
+use otelconfig::judge::components;
+use otelconfig::judge::leak_test::LeakTest;
+use otelconfig::judge::validate::{Policy, Rule};
+use otelconfig::read::model::Kind;
 use primitives::digest::Digest;
 use state::control::Settings;
 

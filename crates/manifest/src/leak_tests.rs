@@ -1,6 +1,6 @@
 //! `spec.tests` of a family, an overlay or a policy.
 
-use otelconfig::leak_test::LeakTest;
+use otelconfig::judge::leak_test::LeakTest;
 use otelconfig::value::{Map, Value};
 
 use super::fields::{map, text, texts};

@@ -36,12 +36,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::budget::Budget;
 use fleet::rollout::PlanSpec;
+use otelconfig::add::overlay::Overlay;
+use otelconfig::add::variables::Variables;
 use otelconfig::family::Role;
-use otelconfig::leak_test::LeakTest;
-use otelconfig::overlay::Overlay;
-use otelconfig::policy::FleetPolicy;
-use otelconfig::validate::Policy;
-use otelconfig::variables::Variables;
+use otelconfig::judge::leak_test::LeakTest;
+use otelconfig::judge::policy::FleetPolicy;
+use otelconfig::judge::validate::Policy;
 pub use primitives::duration::duration_text;
 
 pub use addons::follows::write as follows_fields;
@@ -133,7 +133,7 @@ pub struct ConfigPaths {
 impl ConfigPaths {
     /// What messages call the entry `file` of a role's `config` or `baseline`.
     pub fn shown<'a>(&'a self, role: &str, key: &'static str, file: &'a str) -> &'a str {
-        let path = match otelconfig::addon::owner(file) {
+        let path = match otelconfig::add::addon::owner(file) {
             Some(addon) => self
                 .addons
                 .get(&(role.to_owned(), addon.to_owned()))
@@ -160,8 +160,8 @@ pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec
     let authored = |mut role: Role| {
         if revision.composition.is_some() {
             role.config
-                .retain(|key, _| !otelconfig::overlay::is_file(key));
-            role.baseline.remove(otelconfig::overlay::FILE);
+                .retain(|key, _| !otelconfig::add::overlay::is_file(key));
+            role.baseline.remove(otelconfig::add::overlay::FILE);
             role.extras = Default::default();
         }
         role

@@ -1,9 +1,9 @@
 //! `localConfig` of a role. It is stored as the file that it generates, so the delivery hash covers it.
 
-use otelconfig::addon;
+use otelconfig::add::addon;
 use otelconfig::family::{ConfigMap, Role};
-use otelconfig::host::{LocalConfig, clearing_file, is_complete};
-use otelconfig::merge::{CLEARING_FILE, order};
+use otelconfig::read::host::{LocalConfig, clearing_file, is_complete};
+use otelconfig::read::merge::{CLEARING_FILE, order};
 use otelconfig::value::Map;
 use state::partition::merged_config;
 
@@ -104,7 +104,7 @@ pub(super) fn authored(role: &Role) -> Role {
 
 #[cfg(test)]
 mod tests {
-    use otelconfig::host::LocalConfig;
+    use otelconfig::read::host::LocalConfig;
 
     use crate::{
         FamilySpec, Manifest, change_text, checks, inline, parse, setting_changes, weakened,

@@ -125,7 +125,7 @@ impl Document<'_> {
             return self.mistake(&finding.message);
         };
         let configs = self.role_configs(role, key);
-        let file = otelconfig::addon::owner(&finding.file).unwrap_or(&finding.file);
+        let file = otelconfig::add::addon::owner(&finding.file).unwrap_or(&finding.file);
         let stated = Some(finding.line as usize).filter(|line| *line > 0);
         match configs
             .iter()

@@ -4,11 +4,11 @@ mod compose;
 
 use std::collections::BTreeMap;
 
+use otelconfig::add::overlay::{self, Insertion, Overlay};
+use otelconfig::add::variables::references;
 use otelconfig::family::check_name;
-use otelconfig::model::{Kind, SIGNALS};
-use otelconfig::overlay::{self, Insertion, Overlay};
+use otelconfig::read::model::{Kind, SIGNALS};
 use otelconfig::value::{Map, Value};
-use otelconfig::variables::references;
 use primitives::selector::Version;
 use state::control::Documents;
 
@@ -59,7 +59,7 @@ pub fn overlay_manifest(documents: &Documents, name: &str, version: u64) -> Opti
 
 fn components(config: &str) -> Result<Value, String> {
     match proto::yaml::parse(config).map_err(|error| format!("is not valid YAML: {error}"))? {
-        Value::Map(sections) => Ok(Value::Map(otelconfig::merge::expand(&sections))),
+        Value::Map(sections) => Ok(Value::Map(otelconfig::read::merge::expand(&sections))),
         other => Err(format!("is {}: expected a map of components", other.kind())),
     }
 }
@@ -176,7 +176,7 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
     let pipelines = reader.words(fields, at, "pipelines");
     for name in pipelines
         .iter()
-        .filter(|it| !SIGNALS.contains(&otelconfig::model::type_of(it)))
+        .filter(|it| !SIGNALS.contains(&otelconfig::read::model::type_of(it)))
     {
         reader.mistake(
             format!("{at}.pipelines"),

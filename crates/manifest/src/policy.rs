@@ -1,8 +1,8 @@
 //! `kind: Policy`.
 
 use otelconfig::family::check_name;
-use otelconfig::policy::{FleetPolicy, Omitted};
-use otelconfig::search::Search;
+use otelconfig::judge::policy::{FleetPolicy, Omitted};
+use otelconfig::read::search::Search;
 use otelconfig::value::{Map, Value};
 
 use super::fields::{map, text, texts};

@@ -1,8 +1,8 @@
 //! Reads the `require` and `forbid` rules of a family or a fleet policy.
 
-use otelconfig::model::SIGNALS;
-use otelconfig::sensitive::masks;
-use otelconfig::validate::{Policy, Rule};
+use otelconfig::add::sensitive::masks;
+use otelconfig::judge::validate::{Policy, Rule};
+use otelconfig::read::model::SIGNALS;
 use otelconfig::value::{Map, Value};
 
 use super::reader::{Reader, join};
@@ -42,8 +42,8 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
             reader.text(rule, &at, "kind")?,
             reader.text(rule, &at, "component")?,
         );
-        let Some(kind) = otelconfig::model::Kind::of_section(&format!("{kind}s"))
-            .or_else(|| otelconfig::model::Kind::of_section(&kind))
+        let Some(kind) = otelconfig::read::model::Kind::of_section(&format!("{kind}s"))
+            .or_else(|| otelconfig::read::model::Kind::of_section(&kind))
         else {
             reader.mistake(
                 format!("{at}.kind"),

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use fleet::desired_state::OwnerChange;
 use fleet::rollout::PlanSpec;
 use fleet::{drift, versions};
-use otelconfig::components;
-use otelconfig::drops::{SIGNALS, Shares, is_filter};
 use otelconfig::family::Role;
-use otelconfig::host::LocalConfig;
-use otelconfig::model::{Config, Kind};
-use otelconfig::redact::redact_text;
+use otelconfig::judge::components;
+use otelconfig::judge::drops::{SIGNALS, Shares, is_filter};
+use otelconfig::read::host::LocalConfig;
+use otelconfig::read::model::{Config, Kind};
+use otelconfig::read::redact::redact_text;
 use state::control::Settings;
 use state::partition::merged_config;
 

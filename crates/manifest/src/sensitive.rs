@@ -3,11 +3,11 @@
 mod pattern;
 mod rules;
 
-use otelconfig::family::check_name;
-use otelconfig::overlay::Overlay;
-use otelconfig::sensitive::{
+use otelconfig::add::overlay::Overlay;
+use otelconfig::add::sensitive::{
     self, DEFAULT_RELEASE, FIRST_RELEASE, PATTERNS_MAX, Pattern, Sensitive,
 };
+use otelconfig::family::check_name;
 use otelconfig::value::{Map, Value};
 use primitives::selector::Version;
 
@@ -194,7 +194,7 @@ fn generate(overlay: &mut Overlay, written: Sensitive, oldest: Version) {
     if !overlay.config.is_empty() {
         overlay
             .config
-            .insert_str(0, otelconfig::overlay::signals::TRIMMED);
+            .insert_str(0, otelconfig::add::overlay::signals::TRIMMED);
     }
     overlay.insert = generated.insert;
     overlay.min_version = Some(oldest);

@@ -2,7 +2,7 @@
 
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
-use otelconfig::components;
+use otelconfig::judge::components;
 use otelconfig::value::Value;
 
 use state::control::Settings;

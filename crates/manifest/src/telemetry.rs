@@ -1,8 +1,8 @@
 //! `spec.telemetry` of a family, and the config file that it adds to each role.
 
-use otelconfig::drops::Shares;
+use otelconfig::add::telemetry::{DEFAULT_INTERVAL_MS, FILE, INTERVALS_MS, Telemetry};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
-use otelconfig::telemetry::{DEFAULT_INTERVAL_MS, FILE, INTERVALS_MS, Telemetry};
+use otelconfig::judge::drops::Shares;
 use otelconfig::value::{Map, Value};
 
 use super::config_files::CONTENT_TYPE;

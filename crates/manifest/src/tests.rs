@@ -3,7 +3,7 @@ use fleet::drift;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop};
 use fleet::versions;
 use fleet::waves::Size;
-use otelconfig::components;
+use otelconfig::judge::components;
 use primitives::selector::Version;
 
 use super::*;

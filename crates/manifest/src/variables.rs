@@ -8,12 +8,12 @@ mod upload;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::family::{ConfigMap, Role};
-use otelconfig::value::{Map, Value};
-use otelconfig::variables::{
+use otelconfig::add::variables::{
     DEFAULT_KEY, ROWS_MAX, Reference, Values, Variables, is_name, may_refer, references, row_name,
     row_names,
 };
+use otelconfig::family::{ConfigMap, Role};
+use otelconfig::value::{Map, Value};
 use primitives::wording::thousands;
 use proto::{api, store};
 use state::control::variables::Template;

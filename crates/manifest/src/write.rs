@@ -10,11 +10,11 @@ use fleet::desired_state::OwnerChange;
 use fleet::drift;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
 use fleet::waves::Size;
-use otelconfig::addon::{self, File};
-use otelconfig::components;
+use otelconfig::add::addon::{self, File};
 use otelconfig::family::{ConfigMap, Role};
-use otelconfig::host::LocalConfig;
-use otelconfig::validate::{Policy, Rule};
+use otelconfig::judge::components;
+use otelconfig::judge::validate::{Policy, Rule};
+use otelconfig::read::host::LocalConfig;
 use otelconfig::value::{Map, Value};
 
 use super::config_files::CONFIG_NAME;
@@ -111,10 +111,10 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
         .cloned()
         .map(|mut authored| {
             if settings.telemetry.is_some() {
-                authored.config.remove(otelconfig::telemetry::FILE);
+                authored.config.remove(otelconfig::add::telemetry::FILE);
             }
             if settings.durability.is_some() {
-                authored.config.remove(otelconfig::durability::FILE);
+                authored.config.remove(otelconfig::add::durability::FILE);
             }
             role(name, &authored, files.as_deref_mut())
         })

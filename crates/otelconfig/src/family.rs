@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use self::ability::Extras;
-use crate::addon::{self, Addon, Hashes};
+use crate::add::addon::{self, Addon, Hashes};
 use crate::collector::Collector;
 use primitives::digest::Digest;
 use primitives::selector::Selector;
@@ -319,7 +319,7 @@ pub fn nop_baseline() -> ConfigMap {
 /// The file of [`outlined_baseline`] that clears the local pipelines, so that none runs beside those of the outline.
 pub const OUTLINE_MARK: &str = "!muster-clear-pipelines.yaml";
 
-/// The default baseline for hosts whose local pipelines have this [`crate::host::outline`], which overlays can then extend.
+/// The default baseline for hosts whose local pipelines have this [`crate::read::host::outline`], which overlays can then extend.
 pub fn outlined_baseline(outline: &str) -> ConfigMap {
     let mut files = baseline_of(&format!(
         "# Muster's default baseline: the pipelines of the local config files, repeated for the overlays.\n{outline}"

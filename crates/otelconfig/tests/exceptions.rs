@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::exception::{self, Exception};
-use otelconfig::policy::FleetPolicy;
+use otelconfig::judge::exception::{self, Exception};
+use otelconfig::judge::policy::FleetPolicy;
 use primitives::selector::Selector;
 
 const JUNE_MS: u64 = 1_811_808_000_000;

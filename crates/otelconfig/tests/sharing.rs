@@ -1,7 +1,7 @@
 //! What similar agents may share of their effective configs, and the redaction of what each keeps.
 
-use otelconfig::redact::{ScalarRule, redact};
-use otelconfig::sharing::{Scalar, names_the_host};
+use otelconfig::read::redact::{ScalarRule, redact};
+use otelconfig::read::sharing::{Scalar, names_the_host};
 use otelconfig::value::{Path, Value};
 
 fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use fleet::desired_state::{Desired, Reason, Snapshot, SnapshotRole};
-use otelconfig::bridge::{
+use otelconfig::family::ConfigMap;
+use otelconfig::read::bridge::{
     FIRST_THAT_CHECKS_LABELS, Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting,
 };
-use otelconfig::family::ConfigMap;
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Version};
 use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer, ComponentHealth};

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use control::leaks::{Counts, Leaks};
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::sensitive::status::Status;
 use partition::ledger::now_ms;
 use proto::api::Protection;
 

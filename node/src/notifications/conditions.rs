@@ -9,7 +9,7 @@ use control::revisions::pending_approvals::still_missing;
 use control::survey::{Group, GroupKey, claims};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Check;
-use otelconfig::gaps::Cause;
+use otelconfig::judge::gaps::Cause;
 use partition::client::Info;
 use partition::ledger::{Fatal, act, entry, now_ms, put, table};
 use primitives::wording::{plural, thousands};

@@ -2,7 +2,7 @@
 
 use control::certificate::timestamp;
 use fleet::protection::incident::{Incident as Stretch, PAUSE_S};
-use otelconfig::overlay::qualified;
+use otelconfig::add::overlay::qualified;
 use partition::ledger::{act, entry, now_ms, put, table};
 use primitives::wording::plural;
 use prost::Message;

@@ -1,9 +1,9 @@
 //! Finds the matches that overlays should have masked.
 
 use control::leaks::{Counts, Leaks};
-use otelconfig::gaps::Cause;
-use otelconfig::overlay::qualified;
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::overlay::qualified;
+use otelconfig::add::sensitive::status::Status;
+use otelconfig::judge::gaps::Cause;
 use primitives::wording::{plural, thousands};
 use serde_json::json;
 

@@ -6,7 +6,7 @@ use control::context::tester::{Collectors, LeakTester};
 use futures::future::BoxFuture;
 use leaktest::Rig;
 use otelconfig::family::ConfigMap;
-use otelconfig::leak_test::LeakTest;
+use otelconfig::judge::leak_test::LeakTest;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use prost::Message;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use fleet::usage::Usage;
 use fleet::usage::components::{Kind, Rates};
-use otelconfig::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_ignored, why_silent};
+use otelconfig::add::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_ignored, why_silent};
 use otelconfig::value::Value;
 use partition::client::Query;
 use partition::client::agents::merged_effective;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fleet::usage::Usage;
 use fleet::usage::components::{Kind as Stage, Rates};
 use fleet::usage::status::Trouble;
-use otelconfig::model::Kind;
+use otelconfig::read::model::Kind;
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::now_ms;

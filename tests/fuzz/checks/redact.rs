@@ -1,6 +1,6 @@
 //! Shared by the `redact` fuzz target and the test that replays its corpus.
 
-use otelconfig::redact::{redact, redact_text};
+use otelconfig::read::redact::{redact, redact_text};
 
 pub fn check(text: &str) {
     let once = redact_text(text);

@@ -144,7 +144,7 @@ fn case(name: &str) -> (String, Vec<String>) {
     let all = proto::yaml::parse(include_str!("../adopted/configs.yaml")).unwrap();
     let [base, own] =
         [&["base"][..], &[name, "config"]].map(|keys| all.at(keys).unwrap().as_map().unwrap());
-    let config = otelconfig::value::Value::Map(otelconfig::merge::over(base.clone(), own));
+    let config = otelconfig::value::Value::Map(otelconfig::read::merge::over(base.clone(), own));
     let shows = all.at(&[name, "shows"]).unwrap().as_list().unwrap().iter();
     (
         proto::yaml::to_yaml(&config),

@@ -81,7 +81,7 @@ async fn a_bridge_gets_the_documented_family_unless_that_would_delete_a_collecto
     let mut http = Http::connect(server.opamp).await;
     let mut bridges = Vec::new();
     for (name, collector) in [("ours", "otel/edge"), ("shared", "otel/billing")] {
-        let mut bridge = Script::new(name).with("service.name", otelconfig::bridge::SERVICE);
+        let mut bridge = Script::new(name).with("service.name", otelconfig::read::bridge::SERVICE);
         let mut message = bridge.full();
         message.health = Some(parent(&[(collector, healthy())]));
         http.ask(&message).await;

@@ -1,6 +1,6 @@
 //! Own metrics, errors and durability for a family that sets none of them.
 
-use otelconfig::telemetry::READY_ATTRIBUTE;
+use otelconfig::add::telemetry::READY_ATTRIBUTE;
 use system_tests::manifest::{family, role, with_defaults};
 use system_tests::scene::{Scene, plans};
 use system_tests::wait::{SOON, eventually, holds};

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use fleet::usage::counts::{Matches, Subject};
 use node::Node;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 use partition::Partition;
 use partition::ledger::{entry, now_ms, put_any, table};
 use proto::store::{

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, File};
-use otelconfig::model::{Config, Kind};
+use otelconfig::add::addon::{self, File};
+use otelconfig::read::model::{Config, Kind};
 use partition::control::Documents;
 use primitives::selector::Selector;
 use proto::api;

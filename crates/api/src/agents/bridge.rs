@@ -35,7 +35,7 @@ pub(super) fn collectors(bridge: &api::AgentDetail) -> Vec<api::BridgedCollector
             version: text(&["status", "version"]).unwrap_or_default().to_owned(),
             managed: resource
                 .as_ref()
-                .is_some_and(|it| !otelconfig::bridge::is_reporting(it)),
+                .is_some_and(|it| !otelconfig::read::bridge::is_reporting(it)),
         })
     };
     reported.into_iter().filter_map(collector).collect()

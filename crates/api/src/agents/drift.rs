@@ -9,10 +9,10 @@ use fleet::drift::{Drift, Subject, drift};
 use fleet::offer::State;
 use fleet::reasons::AgentCondition;
 use fleet::waves::group_of;
-use otelconfig::consistency::{Content, Difference, Layer, content};
 use otelconfig::family::ability::Abilities;
 use otelconfig::family::{ConfigMap, delivery_hash};
-use otelconfig::redact::redact;
+use otelconfig::judge::consistency::{Content, Difference, Layer, content};
+use otelconfig::read::redact::redact;
 use otelconfig::value::Value;
 use partition::{delivered_config, merged_config, unstable_keys};
 use primitives::digest::Digest;
@@ -195,7 +195,7 @@ fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
         Some((file.name.clone(), value))
     };
     let files: Option<BTreeMap<String, Value>> = effective.iter().map(parse).collect();
-    otelconfig::merge::merge(&files?).ok()
+    otelconfig::read::merge::merge(&files?).ok()
 }
 
 /// A one-line summary, without the `kind: ` prefix.

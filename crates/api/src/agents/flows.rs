@@ -8,8 +8,8 @@ use fleet::flows::{
     self, Cohort, Edge, Gateways, Node, Place, Subject, Totals, Traffic, peer_name,
 };
 use foldhash::HashMap;
-use otelconfig::model::SIGNALS;
-use otelconfig::search::Peer;
+use otelconfig::read::model::SIGNALS;
+use otelconfig::read::search::Peer;
 use primitives::wording::thousands;
 use proto::api::{self, FlowNodeKind};
 use tonic::Status;

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use control::survey::drift::Norms;
 use control::typed;
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use partition::Partition;
 use partition::client::Query;
 use partition::client::agents::GetRow;

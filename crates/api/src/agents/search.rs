@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use otelconfig::search::{Search, Topology};
+use otelconfig::read::search::{Search, Topology};
 use partition::Partition;
 use partition::client::configs;
 use primitives::memo::Memo;

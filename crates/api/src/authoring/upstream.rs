@@ -1,6 +1,6 @@
 //! The settings of upstream's components, so that the editor can complete one that the fleet does not run yet.
 
-use otelconfig::model::{Kind, canonical_type};
+use otelconfig::read::model::{Kind, canonical_type};
 
 /// A line for each component: its kind, its type and the paths of its innermost settings.
 const SETTINGS: &str = include_str!("settings.txt");

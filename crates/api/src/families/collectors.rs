@@ -10,9 +10,9 @@ use control::revisions::checks;
 use control::revisions::leak_tests::Distributions;
 use manifest::FamilySpec;
 use node::otelcol::{Binary, Verdict, Versions};
+use otelconfig::add::variables::row_name;
 use otelconfig::collector::Collector;
 use otelconfig::family::{ConfigMap, Role, delivery_hash};
-use otelconfig::variables::row_name;
 use partition::control::Documents;
 use primitives::digest::Digest;
 use proto::api::FindingKind;
@@ -190,7 +190,7 @@ fn new_renderings<'a>(
     {
         // Configs are validated as they are written, without overlays.
         let mut config = config_map(&stable.config);
-        config.retain(|key, _| !otelconfig::overlay::is_file(key));
+        config.retain(|key, _| !otelconfig::add::overlay::is_file(key));
         known.extend(renderings(&config, Some(&variables)).map(|it| delivery_hash(&it.config)));
     }
     let is_new =

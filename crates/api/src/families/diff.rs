@@ -9,7 +9,7 @@ use control::revisions::checks;
 use control::typed;
 use manifest::text_diff::{self, invisible_change, normalized};
 use manifest::{setting_changes, spec_of};
-use otelconfig::diff::{Change, EffectKind, Kind, masked_effects};
+use otelconfig::judge::diff::{Change, EffectKind, Kind, masked_effects};
 use otelconfig::value::{Path, Value};
 use partition::control::files;
 use partition::control::masks;
@@ -191,7 +191,8 @@ fn role_diff(
             // A new role without a baseline adds none.
             merged.filter(|merged| merged.as_map().is_none_or(|map| !map.is_empty()))
         });
-        let diff = otelconfig::diff::diff(&old.unwrap_or(Value::Null), &new.unwrap_or(Value::Null));
+        let diff =
+            otelconfig::judge::diff::diff(&old.unwrap_or(Value::Null), &new.unwrap_or(Value::Null));
         changes.extend(diff.changes().iter().map(|change| Change {
             path: root.join(&change.path),
             ..change.clone()

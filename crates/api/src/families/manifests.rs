@@ -39,7 +39,7 @@ pub(super) fn export(
             Manifest::Plan { name, spec }
         }
         Some(Object::Overlay(name)) => {
-            let name = otelconfig::overlay::qualified(&name);
+            let name = otelconfig::add::overlay::qualified(&name);
             let head = lookup::head(documents, &name).map_err(status)?;
             let version =
                 choose_revision(documents, head, request.revision, editor, &mut response)?;

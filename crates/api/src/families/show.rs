@@ -19,7 +19,7 @@ use manifest::{
     versions_text,
 };
 use otelconfig::family::delivery_hash;
-use otelconfig::host::LocalConfig;
+use otelconfig::read::host::LocalConfig;
 use partition::client::agents::{CountMatching, Tally};
 use partition::control::{
     BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, settings,
@@ -317,7 +317,7 @@ pub(super) fn source(documents: &Documents, source: &store::Source) -> api::Sour
         appliers: source.appliers.clone(),
         overlays: overlays
             .map(|(name, _)| {
-                name.trim_start_matches(otelconfig::overlay::PREFIX)
+                name.trim_start_matches(otelconfig::add::overlay::PREFIX)
                     .to_owned()
             })
             .collect(),

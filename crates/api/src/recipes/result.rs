@@ -9,7 +9,7 @@ use manifest::spec_of;
 use node::usage::errors::Logged;
 use node::usage::queries::Scope;
 use node::usage::throughput::{Measure, Throughput};
-use otelconfig::model::Kind;
+use otelconfig::read::model::Kind;
 use primitives::wording::{byte_rate, plural, rate, thousands};
 use proto::{api, store};
 use state::control::role_metrics_interval_ms;

@@ -4,7 +4,7 @@ use control::revisions::overlay_progress::{ParentProgress, is_urgent, listed, re
 use fleet::bucket::{Bucket, Counts};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::State;
-use otelconfig::overlay::stages::{self, Status};
+use otelconfig::add::overlay::stages::{self, Status};
 use partition::control::{Documents, rollout_state};
 use proto::api::{self, FamilyStatus};
 use proto::store::{self, OverlayFamily};

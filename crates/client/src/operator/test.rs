@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use leaktest::{Collector, Rig};
 use otelconfig::family::delivery_hash;
-use otelconfig::leak_test::LeakTest;
+use otelconfig::judge::leak_test::LeakTest;
 use proto::api::{LeakTestResult, TestOutcome};
 
 use super::manifests;

@@ -1,6 +1,6 @@
 //! Folds the config that Muster generates, which is far longer than what people write. `-o wide` folds nothing.
 
-use otelconfig::durability::{DEFAULT_DIRECTORY, STORAGE};
+use otelconfig::add::durability::{DEFAULT_DIRECTORY, STORAGE};
 use proto::api;
 use proto::counting::is_component;
 
@@ -8,9 +8,9 @@ use crate::render::Style;
 use crate::render::text::{cut, plural};
 
 const FILES: [&str; 3] = [
-    otelconfig::durability::FILE,
-    otelconfig::overlay::FILE,
-    otelconfig::telemetry::FILE,
+    otelconfig::add::durability::FILE,
+    otelconfig::add::overlay::FILE,
+    otelconfig::add::telemetry::FILE,
 ];
 
 /// Generated masking statements use this key.

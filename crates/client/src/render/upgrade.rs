@@ -1,7 +1,7 @@
 //! Collector versions: the result of `muster upgrade check`, a role's packages, and their progress in a rollout.
 
 use comfy_table::Cell;
-use otelconfig::variables::row_names;
+use otelconfig::add::variables::row_names;
 use proto::api::{self, Readiness};
 
 use crate::render::table::table;

@@ -101,7 +101,7 @@ fn patterns(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Pattern> {
         let overlay = documents
             .overlay(&rollout.family, rollout.to)
             .unwrap_or_default();
-        for defined in otelconfig::sensitive::definitions::of(&overlay) {
+        for defined in otelconfig::add::sensitive::definitions::of(&overlay) {
             all.entry(defined).or_default().insert(rollout.to);
         }
     }

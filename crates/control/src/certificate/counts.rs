@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use formats::certificate::document::{AgentCounts, Caveat, Kind, Line};
 use formats::certificate::overlay::{Counts, LAST_MATCH, Records};
 use formats::certificate::verdict::{self, ALLOWED};
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::sensitive::status::Status;
 use partition::control::Documents;
 use proto::api::{LeakGap, LeakGapCause, Protection};
 use proto::store;

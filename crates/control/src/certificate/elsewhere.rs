@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use formats::certificate::document::{Caveat, Kind, Line};
-use otelconfig::gaps::Cause;
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::sensitive::status::Status;
+use otelconfig::judge::gaps::Cause;
 use primitives::selector::Facts;
 use primitives::wording::plural;
 use state::inventory::Row;

@@ -8,8 +8,8 @@ use formats::certificate::overlay::{
     Test, TestedConfig, UPDATED,
 };
 use formats::certificate::verdict::LIMIT;
-use otelconfig::overlay::qualified;
-use otelconfig::redact::redact_text;
+use otelconfig::add::overlay::qualified;
+use otelconfig::read::redact::redact_text;
 use partition::control::Documents;
 use partition::control::files;
 use partition::ledger::{Fatal, now_ms, table};
@@ -57,7 +57,7 @@ pub(super) fn add_to_statement(
     found.extend(family_caveats(&overlay, planned));
     found.extend(super::elsewhere::caveat(lines));
     found.extend(leaks.into_iter().flat_map(counts::caveats));
-    let exceptions = otelconfig::exception::live(&spec.exceptions, now_ms());
+    let exceptions = otelconfig::judge::exception::live(&spec.exceptions, now_ms());
     found.extend(
         exceptions
             .iter()
@@ -100,7 +100,7 @@ fn role(role: &store::Role) -> Role {
 fn families(
     documents: &Documents,
     rollout: &store::Rollout,
-    spec: &otelconfig::overlay::Overlay,
+    spec: &otelconfig::add::overlay::Overlay,
     lines: &[Line],
 ) -> Vec<Family> {
     let planned = rollout.overlay.iter().flat_map(|it| &it.families);
@@ -299,13 +299,13 @@ fn family_caveats(overlay: &Overlay, planned: &[store::OverlayFamily]) -> Vec<Ca
 }
 
 /// Whether Muster wrote the test, so that the fields it accepts are the detector's limits and not an author's choice.
-fn is_generated(test: &Test, spec: &otelconfig::overlay::Overlay) -> bool {
+fn is_generated(test: &Test, spec: &otelconfig::add::overlay::Overlay) -> bool {
     let generated = spec.sensitive.as_ref().map_or(0, |it| it.generated_tests);
     let last = spec.tests.iter().rposition(|it| it.value == test.value);
     test.origin == qualified(&spec.name) && last.is_some_and(|it| it < generated)
 }
 
-fn test_caveats(overlay: &Overlay, spec: &otelconfig::overlay::Overlay) -> Vec<Caveat> {
+fn test_caveats(overlay: &Overlay, spec: &otelconfig::add::overlay::Overlay) -> Vec<Caveat> {
     let mut found = Vec::new();
     for test in &overlay.tests {
         let families = named(test.configs.iter().map(|it| it.family.as_str()).collect());

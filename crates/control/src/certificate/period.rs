@@ -6,9 +6,9 @@ use formats::certificate::document::Caveat;
 use formats::certificate::overlay::SKIPPED;
 use formats::certificate::period::{Agent, Gap, Interval, METHOD, Records, Statement, Version};
 use formats::certificate::verdict::{self, AgentGap, Note, Verdict};
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::gap::Gap as Cause;
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::sensitive::gap::Gap as Cause;
+use otelconfig::add::sensitive::status::Status;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
 use primitives::wording::percent;
@@ -169,7 +169,7 @@ fn versions(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Version> {
             break_glass: rollout.debt.is_some(),
             ended_at: optional(rollout.ended_ms),
             limits: overlay
-                .limits(otelconfig::sensitive::Engines::default())
+                .limits(otelconfig::add::sensitive::Engines::default())
                 .unwrap_or_default(),
             manifest: if is_new && sensitive.is_some() {
                 redacted_manifest(documents, &rollout.family, rollout.to)

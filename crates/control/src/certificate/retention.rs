@@ -34,8 +34,9 @@ pub(super) fn removals(
         .collect::<Result<_, _>>()?;
     all.sort_by_key(|(_, version, _)| std::cmp::Reverse(*version));
     // Counted apart, because one overlay's rollout can add a certificate for each of hundreds of families.
-    let class =
-        |it: &store::Certificate| usize::from(it.family.starts_with(otelconfig::overlay::PREFIX));
+    let class = |it: &store::Certificate| {
+        usize::from(it.family.starts_with(otelconfig::add::overlay::PREFIX))
+    };
     let (mut kept, mut lines) = ([0; 2], new.agents);
     kept[class(new)] = 1;
     let mut writes = Vec::new();

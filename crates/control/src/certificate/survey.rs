@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use fleet::protection::Compliance;
 use formats::certificate::document::{Kind, Line};
-use otelconfig::gaps::{Cause, Situation, Verdict, cause};
-use otelconfig::overlay::Overlay;
+use otelconfig::add::overlay::Overlay;
+use otelconfig::judge::gaps::{Cause, Situation, Verdict, cause};
 use partition::Partition;
 use partition::client::{Query, StoreError};
 use partition::control::Documents;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use otelconfig::family::ConfigMap;
-use otelconfig::leak_test::LeakTest;
+use otelconfig::judge::leak_test::LeakTest;
 use primitives::selector::Version;
 use proto::api::LeakTestResult;
 

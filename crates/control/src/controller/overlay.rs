@@ -9,7 +9,7 @@
 
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{PlanSpec, State, rollback_plan};
-use otelconfig::overlay::stages::{self, Status};
+use otelconfig::add::overlay::stages::{self, Status};
 use partition::control::files;
 use partition::control::{Doc, Documents, plan_to_store, revision_key, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};

@@ -90,7 +90,7 @@ pub(crate) fn was_active(revision: &Revision) -> bool {
 
 /// Whether this name, given in place of a family's, is that of an overlay.
 pub fn is_overlay(name: &str) -> bool {
-    name.starts_with(otelconfig::overlay::PREFIX)
+    name.starts_with(otelconfig::add::overlay::PREFIX)
 }
 
 pub(crate) fn open_waves(stored: &Rollout) -> u32 {

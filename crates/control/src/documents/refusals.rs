@@ -35,7 +35,7 @@ pub enum NotFound {
     Budget,
     #[error("there is no {}: list the existing objects with `muster families list` and `muster plans list`", .0.join(", no "))]
     Objects(Vec<String>),
-    #[error("there is no overlay `{}`: list them with `muster overlays list`", .0.trim_start_matches(otelconfig::overlay::PREFIX))]
+    #[error("there is no overlay `{}`: list them with `muster overlays list`", .0.trim_start_matches(otelconfig::add::overlay::PREFIX))]
     Overlay(String),
     #[error("the overlay does not select family {0}, and the family does not have it")]
     InOverlay(String),

@@ -96,8 +96,9 @@ impl Http {
         if head.status.is_client_error()
             && let Ok(body) = Limited::new(body, REASON_BYTES_MAX).collect().await
         {
-            reason =
-                otelconfig::redact::redact_text(String::from_utf8_lossy(&body.to_bytes()).trim());
+            reason = otelconfig::read::redact::redact_text(
+                String::from_utf8_lossy(&body.to_bytes()).trim(),
+            );
         }
 
         let retry_after = head.headers.get(::http::header::RETRY_AFTER);

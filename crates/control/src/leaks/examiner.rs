@@ -3,11 +3,11 @@
 use fleet::protection::{
     AgentVerdict, Agreement, Compliance, Counter, Masking, Protection, has_counter,
 };
-use otelconfig::gaps::{Cause, Demand, Verdict};
-use otelconfig::overlay::Overlay;
-use otelconfig::sensitive::Sensitive;
-use otelconfig::sensitive::exits::Exits;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::overlay::Overlay;
+use otelconfig::add::sensitive::Sensitive;
+use otelconfig::add::sensitive::exits::Exits;
+use otelconfig::add::sensitive::gap::Gap;
+use otelconfig::judge::gaps::{Cause, Demand, Verdict};
 use proto::opamp::AgentCapabilities;
 use proto::store;
 use state::inventory::Row;

@@ -3,8 +3,8 @@
 use fleet::protection::Protection;
 use fleet::protection::incident::Incident;
 use fleet::protection::period::{Extent, Summary};
-use otelconfig::overlay::qualified;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::overlay::qualified;
+use otelconfig::add::sensitive::gap::Gap;
 use partition::chain;
 use partition::control::Documents;
 use partition::ledger::{Fatal, act, delete_any, entry, now_ms, put_any, table};
@@ -170,7 +170,7 @@ pub fn explain(
         kind: incident.kind(),
         from_s: incident.from_s,
         to_s: incident.to_s,
-        text: otelconfig::redact::redact_text(text),
+        text: otelconfig::read::redact::redact_text(text),
         by: actor.to_owned(),
         at_ms: now_ms(),
     };

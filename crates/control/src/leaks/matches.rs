@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use fleet::usage::Usage;
 use fleet::usage::series::Series;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 use partition::ledger::{Fatal, View, table};
 use partition::{Partition, chain};
 use proto::store::{self, AgentMatches, GapSpan, LeakCheckpoint, Link, MatchSpan};

@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use fleet::protection::Protection;
 use fleet::protection::period::{Extent, Graded};
-use otelconfig::overlay::qualified;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::overlay::qualified;
+use otelconfig::add::sensitive::gap::Gap;
 use partition::control::Documents;
 use proto::api;
 use state::layout::{DEFAULT_REGION, stored_region};

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::protection::{Protection, incident};
 use fleet::usage::counts::{SIGNALS, Step};
 use fleet::usage::series::Series;
-use otelconfig::exception::Exception;
-use otelconfig::overlay::Overlay;
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::overlay::Overlay;
+use otelconfig::add::sensitive::status::Status;
+use otelconfig::judge::exception::Exception;
 use partition::client::Query;
 use partition::ledger::Fatal;
 use partition::{Partition, chain};
@@ -347,7 +347,7 @@ impl Reader<'_> {
 /// The pattern and the signal of each kind of match.
 pub(crate) fn kinds<'a>(
     step: &Step,
-    counter: &'a otelconfig::sensitive::Sensitive,
+    counter: &'a otelconfig::add::sensitive::Sensitive,
 ) -> Vec<(&'a str, &'static str)> {
     let named = |(signal, pattern): (u8, Option<u8>)| {
         Some((

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use fleet::usage::counts::{SIGNALS, Step, Subject};
-use otelconfig::sensitive::Sensitive;
+use otelconfig::add::sensitive::Sensitive;
 use proto::api;
 use serde::{Deserialize, Serialize};
 

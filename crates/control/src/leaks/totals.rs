@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use fleet::protection::Protection;
 use fleet::protection::period::{Extent, ONLY_COUNTED};
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::{Fatal, View, now_ms, table};

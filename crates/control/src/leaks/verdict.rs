@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use fleet::protection::Protection;
 use fleet::protection::period::{Graded, Summary};
-use otelconfig::sensitive::gap::Gap;
-use otelconfig::sensitive::status::Status;
+use otelconfig::add::sensitive::gap::Gap;
+use otelconfig::add::sensitive::status::Status;
 use partition::control::Documents;
 use primitives::wording::{duration, plural};
 use proto::api::{self, VerdictNote};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::Sensitive;
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::sensitive::Sensitive;
 use partition::control::Documents;
 use state::control::history::RolloutSummary;
 use state::control::overlays::sensitive;

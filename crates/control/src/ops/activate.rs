@@ -118,7 +118,7 @@ pub(super) fn order(outcome: &Outcome, plan: &str, idempotency_key: &str) -> Sta
 /// As a rollout names it.
 pub(super) fn name_of(outcome: &Outcome) -> String {
     match outcome.kind.as_str() {
-        "Overlay" => otelconfig::overlay::qualified(&outcome.name),
+        "Overlay" => otelconfig::add::overlay::qualified(&outcome.name),
         _ => outcome.name.clone(),
     }
 }

@@ -179,7 +179,7 @@ pub(super) fn stage(
                 stage_family(tx, request, spec, change, &mut outcome);
             }
             Manifest::Overlay { owner, spec } => {
-                let trials = slow_findings.get(&otelconfig::overlay::qualified(&spec.name));
+                let trials = slow_findings.get(&otelconfig::add::overlay::qualified(&spec.name));
                 let mut trials = trials.cloned().unwrap_or_default();
                 outcome.not_checked = take_not_checked(&mut trials);
                 overlays::stage(tx, request, (owner, spec), &mut outcome)

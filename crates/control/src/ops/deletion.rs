@@ -1,7 +1,7 @@
 //! Deletes, deactivates and prunes objects. A family's agents keep running its last config.
 
 use fleet::source::{self, Kind, Object};
-use otelconfig::overlay::qualified;
+use otelconfig::add::overlay::qualified;
 use partition::control::{Documents, built_in_plan};
 use partition::ledger::{now_ms, once};
 use proto::api::{self, ApplyRequest};

@@ -1,6 +1,6 @@
 //! Keeps a team's role from ending masking, and from bringing further agents under an exception or into an excluded family.
 
-use otelconfig::exception::Exception;
+use otelconfig::judge::exception::Exception;
 use partition::control::Documents;
 use partition::control::overlays::exceptions;
 use partition::ledger::now_ms;

@@ -34,7 +34,7 @@ fn check_revisions(
                 Some(validation::is_needed(documents, spec))
             }
             Manifest::Overlay { spec, .. }
-                if otelconfig::overlay::qualified(&spec.name) == *name =>
+                if otelconfig::add::overlay::qualified(&spec.name) == *name =>
             {
                 Some(
                     documents

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::governance::grants::{is_confined, team_term};
 use manifest::FamilySpec;
 use otelconfig::family::Role;
-use otelconfig::model::{Kind, is_same_type, type_of};
+use otelconfig::read::model::{Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
 use partition::merged_config;
 use primitives::selector::Selector;
@@ -91,7 +91,7 @@ struct Defined<'a> {
 
 fn components(merged: &Value) -> Vec<Defined<'_>> {
     let mut all = Vec::new();
-    for (root, config) in otelconfig::bridge::configs(merged) {
+    for (root, config) in otelconfig::read::bridge::configs(merged) {
         for kind in Kind::ALL {
             let section = config.at(&[kind.section()]).and_then(Value::as_map);
             all.extend(section.into_iter().flatten().map(|(id, body)| Defined {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use fleet::source::{Kind, Object, Stored};
 use manifest::{FamilySpec, Manifest, overlay_manifest, settings_text, spec_of};
-use otelconfig::overlay::{PREFIX, qualified};
+use otelconfig::add::overlay::{PREFIX, qualified};
 use partition::control::overlays::{authored_hash, fleet_policy, original_number};
 use partition::control::{
     BUDGET_KEY, Documents, digest, is_draft, plan_spec, rollout_state, settings,

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use manifest::{FamilySpec, Manifest};
-use otelconfig::exception::Exception;
+use otelconfig::add::overlay::stages::Status;
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::sensitive::masks;
 use otelconfig::family::Role;
-use otelconfig::overlay::stages::Status;
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::policy::FleetPolicy;
-use otelconfig::sensitive::masks;
+use otelconfig::judge::exception::Exception;
+use otelconfig::judge::policy::FleetPolicy;
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store, version_in};
 use partition::ledger::{now_ms, once};
@@ -282,7 +282,7 @@ pub(super) fn unknown_patterns(
     let warning = |(_, name)| {
         let message = format!(
             "no overlay in use has the pattern `{name}`; the built-in ones are {}",
-            otelconfig::sensitive::built_in_names().join(", ")
+            otelconfig::add::sensitive::built_in_names().join(", ")
         );
         checks::warning(FindingKind::Policy, "", message)
     };

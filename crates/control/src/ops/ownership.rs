@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use fleet::desired_state::overrides::{self, Override, OverrideError};
 use fleet::desired_state::{Condition, Reason, Snapshot};
 use fleet::reasons::Waiting;
-use otelconfig::variables::row_name;
+use otelconfig::add::variables::row_name;
 use partition::client::agents::GetRecord;
 use partition::client::{Located, Query, register};
 use partition::control::Documents;
@@ -194,7 +194,7 @@ fn pending_row(row: &Row, snapshot: &Snapshot, columns: &Columns) -> Option<Stri
             addons,
         }) => Some(format!(
             "{family}/{role} with {}",
-            otelconfig::addon::describe(&addons)
+            otelconfig::add::addon::describe(&addons)
         )),
         Some(_) => None,
         None => Some(format!("{family}/{role} with its new `{by}`")),

@@ -4,7 +4,7 @@ mod choice;
 
 use fleet::governance::actor::Act;
 use fleet::source::Kind;
-use otelconfig::overlay::PREFIX;
+use otelconfig::add::overlay::PREFIX;
 use partition::control::Documents;
 use partition::ledger::once;
 use proto::api::{

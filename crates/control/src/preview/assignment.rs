@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::rollout::{Direction, HeldByPins, OutOfOrder, PlanSpec, Role, Rollout, State, WaveSpec};
 use fleet::waves::{self, Assigned, Groups};
-use otelconfig::addon::Set;
+use otelconfig::add::addon::Set;
 use otelconfig::collector::Need;
 use otelconfig::family::order;
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use proto::uid::Uid;
 use proto::{api, store};
 

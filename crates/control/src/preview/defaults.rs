@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::durability::{self, STORAGE};
+use otelconfig::add::durability::{self, STORAGE};
+use otelconfig::add::telemetry::{FIRST_WITH_VIEWS, READY_ATTRIBUTE};
 use otelconfig::family::ability::Abilities;
-use otelconfig::telemetry::{FIRST_WITH_VIEWS, READY_ATTRIBUTE};
 use partition::client::Query;
 use partition::control::files;
 use partition::{Candidate, Partition};
@@ -118,8 +118,9 @@ fn effective_defaults(role: &store::Role) -> Abilities {
             .into_iter()
             .flat_map(|it| &it.files)
     };
-    let adds_reader = !role.config.contains_key(otelconfig::telemetry::FILE)
-        && files_of(Abilities::OWN_METRICS).any(|(name, _)| name == otelconfig::telemetry::FILE);
+    let adds_reader = !role.config.contains_key(otelconfig::add::telemetry::FILE)
+        && files_of(Abilities::OWN_METRICS)
+            .any(|(name, _)| name == otelconfig::add::telemetry::FILE);
 
     let uses_storage = format!("storage: {STORAGE}");
     let mut durable = files_of(Abilities::DURABILITY).filter(|(name, _)| durability::is_file(name));

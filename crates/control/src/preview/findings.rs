@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fleet::rollout::{Check, PlanSpec};
 use manifest::settings_change;
 use otelconfig::family::Role;
-use otelconfig::validate::Policy;
+use otelconfig::judge::validate::Policy;
 use partition::client::Query;
 use partition::control::{Settings, is_draft, policy, variables};
 use partition::{Candidate, Partition};

@@ -6,10 +6,10 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use otelconfig::consistency::{Consistency, compare};
-use otelconfig::host::Removal;
+use otelconfig::add::variables::Mask;
+use otelconfig::judge::consistency::{Consistency, compare};
+use otelconfig::read::host::Removal;
 use otelconfig::value::Value;
-use otelconfig::variables::Mask;
 use partition::control::files;
 use primitives::digest::Digest;
 use proto::api;
@@ -474,7 +474,7 @@ impl<'a> Comparer<'a> {
         }
         let parsed = self
             .parse(bodies)?
-            .map(|it| Arc::new(otelconfig::import::without_disabled_protocols(&it)));
+            .map(|it| Arc::new(otelconfig::read::import::without_disabled_protocols(&it)));
         self.parsed.insert(bodies.clone(), parsed.clone());
         Ok(parsed)
     }
@@ -498,7 +498,7 @@ impl<'a> Comparer<'a> {
             let name = resource_key(&parsed).unwrap_or_else(|| format!("{i:04}"));
             files.insert(name, parsed);
         }
-        Ok(otelconfig::merge::merge(&files).ok())
+        Ok(otelconfig::read::merge::merge(&files).ok())
     }
 
     /// `None` if the revision is no longer stored.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use fleet::desired_state::key;
+use otelconfig::add::variables::{DEFAULT_KEY, Variables, row_names};
 use otelconfig::family::Role;
-use otelconfig::variables::{DEFAULT_KEY, Variables, row_names};
 use partition::Partition;
 use partition::client::Query;
 use partition::control::variables;

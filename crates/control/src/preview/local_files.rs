@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::host::{Overlap, Removal};
+use otelconfig::read::host::{Overlap, Removal};
 use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use otelconfig::addon::Set;
+use otelconfig::add::addon::Set;
 use otelconfig::collector::Need;
-use otelconfig::components;
+use otelconfig::judge::components;
 use proto::store;
 
 use crate::context::Context;
@@ -81,7 +81,7 @@ fn leave_out(
             candidate.absent_from = candidate.role.take();
             candidate.conflict = None;
             // Adoption replaces every pod that only reported, so advice for those would mislead.
-            (candidate.left_out).take_if(|why| why == otelconfig::gaps::REPORT_ONLY);
+            (candidate.left_out).take_if(|why| why == otelconfig::judge::gaps::REPORT_ONLY);
             candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
         }
         let Some(role) = candidate.role else {

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use fleet::membership::reach_limit;
 use fleet::rollout::{PlanSpec, Rollout, expected_canary_ms, expected_duration_ms};
-use otelconfig::exception::{self, Exception};
-use otelconfig::overlay::{Overlay, stages};
-use otelconfig::sensitive::branch;
+use otelconfig::add::overlay::{Overlay, stages};
+use otelconfig::add::sensitive::branch;
+use otelconfig::judge::exception::{self, Exception};
 use otelconfig::value::Value;
 use partition::client::Batch;
 use partition::control::{
@@ -218,7 +218,7 @@ fn sort_into_stages(families: &mut [PreviewedFamily], is_urgent: bool) {
     families.sort_by_cached_key(|it| {
         let revision = it.revision.as_ref().filter(|_| is_urgent);
         let interval_ms = revision.and_then(metrics_interval_ms);
-        let interval_ms = interval_ms.unwrap_or(otelconfig::telemetry::DEFAULT_INTERVAL_MS);
+        let interval_ms = interval_ms.unwrap_or(otelconfig::add::telemetry::DEFAULT_INTERVAL_MS);
         (!it.stored.changes, interval_ms, it.stored.agents)
     });
 }
@@ -496,7 +496,7 @@ fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api
         .filter(|(old, new)| old.config != new.config);
     let changes = |(old, new): (&store::Role, &store::Role)| api::RoleChanges {
         role: new.name.clone(),
-        changes: otelconfig::diff::diff(&service(old), &service(new))
+        changes: otelconfig::judge::diff::diff(&service(old), &service(new))
             .changes()
             .iter()
             .map(typed::change)

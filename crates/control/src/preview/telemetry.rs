@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fleet::rollout::{Check, PlanSpec};
-use otelconfig::telemetry::{READY_ATTRIBUTE, Telemetry};
+use otelconfig::add::telemetry::{READY_ATTRIBUTE, Telemetry};
 use primitives::selector::Facts;
 use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use otelconfig::collector::Need;
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use partition::client::Located;
 use partition::client::agents::GetRow;
 use primitives::selector::Version;

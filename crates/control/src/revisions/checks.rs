@@ -4,11 +4,11 @@
 //! Validation runs before the revision is proposed. An apply overtaken by another is refused, so nothing is stored
 //! unchecked.
 
-use otelconfig::census::Census;
-use otelconfig::durability;
+use otelconfig::add::durability;
+use otelconfig::add::variables::Variables;
 use otelconfig::family::Role;
-use otelconfig::validate::Policy;
-use otelconfig::variables::Variables;
+use otelconfig::judge::census::Census;
+use otelconfig::judge::validate::Policy;
 use primitives::memo::Memo;
 use proto::api::{Finding, FindingKind};
 use proto::store::{self, RevisionState};
@@ -214,7 +214,7 @@ struct TakeCensus(Vec<Role>, Vec<Policy>);
 partition::client::register!(TakeCensus, "take_census");
 
 impl Query for TakeCensus {
-    type Reply = otelconfig::census::Seen;
+    type Reply = otelconfig::judge::census::Seen;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut census = Census::of(&self.0, &self.1);

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
+use otelconfig::add::overlay::{Overlay, PREFIX};
+use otelconfig::add::telemetry::hides_counts;
 use otelconfig::family::Role;
-use otelconfig::overlay::{Overlay, PREFIX};
-use otelconfig::redact::literal_secrets;
-use otelconfig::telemetry::hides_counts;
+use otelconfig::read::redact::literal_secrets;
 use partition::control::overlays::leak_tests_to_store;
 use partition::control::overlays::{authored_hash, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use manifest::defaults::{defaults, durability_of, wanted};
 use manifest::{FamilySpec, spec_of};
-use otelconfig::addon;
-use otelconfig::durability::Durability;
+use otelconfig::add::addon;
+use otelconfig::add::durability::Durability;
 use otelconfig::family::Role;
 use otelconfig::family::ability::Abilities;
 use partition::control::{Documents, config_map, extras, role, settings};
@@ -43,7 +43,7 @@ pub(super) fn lacking(revision: &store::Revision) -> BTreeSet<&str> {
 
     // An overlay's file is large, and a bridge has none.
     let is_bridged = |role: &store::Role| {
-        !role.config.contains_key(otelconfig::overlay::FILE)
+        !role.config.contains_key(otelconfig::add::overlay::FILE)
             && state::bridge::resource_keys(&config_map(&role.config)).is_some()
     };
     let roles = revision

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::drops::{SIGNALS, new_filters};
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::telemetry::why_silent;
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::telemetry::why_silent;
+use otelconfig::judge::drops::{SIGNALS, new_filters};
 use partition::control::overlays::{uses, version_in};
 use partition::control::{Documents, config_map, settings};
 use partition::merged_config;

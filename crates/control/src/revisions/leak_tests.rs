@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use otelconfig::add::overlay::qualified;
+use otelconfig::add::variables::{Variables, row_name};
 use otelconfig::family::{ConfigMap, delivery_hash};
-use otelconfig::leak_test::LeakTest;
-use otelconfig::overlay::qualified;
-use otelconfig::variables::{Variables, row_name};
+use otelconfig::judge::leak_test::LeakTest;
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::now_ms;

@@ -12,9 +12,10 @@ pub fn redacted_manifest(documents: &Documents, name: &str, version: u64) -> Str
         && spec.sensitive.is_none()
     {
         let parsed = proto::yaml::parse(&spec.config).unwrap_or_default();
-        let redacted = otelconfig::redact::redact(&parsed);
+        let redacted = otelconfig::read::redact::redact(&parsed);
         // Parsing drops comments, which can hold secrets too.
-        if redacted != parsed || otelconfig::redact::redact_text(&spec.config) != spec.config {
+        if redacted != parsed || otelconfig::read::redact::redact_text(&spec.config) != spec.config
+        {
             spec.config = proto::yaml::to_yaml(&redacted);
         }
     }

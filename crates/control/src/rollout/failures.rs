@@ -242,7 +242,10 @@ pub(crate) fn same_roles(
 fn content(role: &store::Role) -> Digest {
     static CACHE: Memo<Digest> = Memo::new(CACHED_MAX);
     let written = files::delivery(&role.config);
-    let clears = u8::from(role.config.contains_key(otelconfig::merge::CLEARING_FILE));
+    let clears = u8::from(
+        role.config
+            .contains_key(otelconfig::read::merge::CLEARING_FILE),
+    );
     let hash =
         |value: Value| Digest::of("muster.content.v1", &[&value.canonical_bytes(), &[clears]]);
     let own = CACHE.get_or(written, 1, || {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use otelconfig::gaps::Cause;
+use otelconfig::judge::gaps::Cause;
 use proto::api::{self, GapCause};
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;

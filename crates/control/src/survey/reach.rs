@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::desired_state::{Condition, Earlier, Snapshot};
 use fleet::governance::pin;
 use fleet::protection::foresee;
-use otelconfig::addon::{self, Addon};
-use otelconfig::components::{Available, Used, unmet};
-use otelconfig::family::ability::Abilities;
-use otelconfig::family::delivery_hash;
-use otelconfig::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict, added_settings};
-use otelconfig::model::{Config, Kind};
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::branch;
-use otelconfig::telemetry::{
+use otelconfig::add::addon::{self, Addon};
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::sensitive::branch;
+use otelconfig::add::telemetry::{
     READY_ATTRIBUTE, Silence, hides_counts, is_before, lists_readers, why_silent,
 };
+use otelconfig::family::ability::Abilities;
+use otelconfig::family::delivery_hash;
+use otelconfig::judge::components::{Available, Used, unmet};
+use otelconfig::judge::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict, added_settings};
+use otelconfig::read::model::{Config, Kind};
 use otelconfig::value::Value;
 use partition::client::Query;
 use partition::control::{Documents, settings};
@@ -343,7 +343,10 @@ impl Survey {
     fn without_family(row: &Row, verdict: &Verdict) -> Option<(Cause, String)> {
         match row.is_report_only() {
             true if foresee(verdict, None, Situation::default()).gap().is_none() => None,
-            true => Some((Cause::ReportOnly, otelconfig::gaps::REPORT_ONLY.to_owned())),
+            true => Some((
+                Cause::ReportOnly,
+                otelconfig::judge::gaps::REPORT_ONLY.to_owned(),
+            )),
             false => Some((Cause::Unassigned, "no active family manages it".to_owned())),
         }
     }

@@ -6,10 +6,10 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use otelconfig::restart::{self, Risk, RiskKind};
-use otelconfig::telemetry::why_silent;
+use otelconfig::add::telemetry::why_silent;
+use otelconfig::add::variables::Mask;
+use otelconfig::judge::restart::{self, Risk, RiskKind};
 use otelconfig::value::Value;
-use otelconfig::variables::Mask;
 use partition::control::Documents;
 use proto::{api, store};
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::exception;
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::sensitive::exits::{Exits, has_debug_log};
 use otelconfig::family::OUTLINE_MARK;
-use otelconfig::host::LocalConfig;
-use otelconfig::model::Config;
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::exits::{Exits, has_debug_log};
+use otelconfig::judge::exception;
+use otelconfig::read::host::LocalConfig;
+use otelconfig::read::model::Config;
 use partition::client::Query;
 use partition::client::agents::GetRecord;
 use partition::control::Documents;
@@ -304,8 +304,9 @@ fn debug_selectors(role: &store::Role) -> BTreeSet<&str> {
     let addons = role
         .addons
         .iter()
-        .filter(|it| sets_debug(otelconfig::addon::only(&role.config, &it.name)));
-    let own = sets_debug(otelconfig::addon::with(&role.config, &[])).then_some(&*role.selector);
+        .filter(|it| sets_debug(otelconfig::add::addon::only(&role.config, &it.name)));
+    let own =
+        sets_debug(otelconfig::add::addon::with(&role.config, &[])).then_some(&*role.selector);
     addons.map(|it| &*it.selector).chain(own).collect()
 }
 
@@ -362,7 +363,7 @@ fn bare<'s>(start: &'s Start, revision: &store::Revision) -> Vec<&'s String> {
         .iter()
         .filter(|it| !is_kept || it.name == start.role)
         // An add-on overrides nothing on the agents that it does not select.
-        .map(|it| config_map(&otelconfig::addon::with(&it.config, &[])));
+        .map(|it| config_map(&otelconfig::add::addon::with(&it.config, &[])));
     let merging = Vec::from_iter(
         files
             .filter(|it| LocalConfig::of(it) == LocalConfig::Merge)

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::judge::gaps::{Demand, Verdict};
 use otelconfig::value::Value;
 use partition::Partition;
 use partition::client::configs;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use otelconfig::model::{Kind, type_of};
+use otelconfig::read::model::{Kind, type_of};
 use otelconfig::value::Value;
 use partition::Partition;
 use partition::client::{Query, configs};
@@ -125,7 +125,7 @@ pub struct Settings {
 impl Settings {
     pub fn of(config: &Value) -> Self {
         let mut settings = Settings::default();
-        for (_, config) in otelconfig::bridge::configs(config) {
+        for (_, config) in otelconfig::read::bridge::configs(config) {
             for kind in Kind::ALL {
                 let section = config.at(&[kind.section()]).and_then(Value::as_map);
                 let defined = section.into_iter().flatten();
@@ -143,7 +143,7 @@ impl Settings {
     /// The paths of a type under any of its names, since upstream has renamed many.
     pub fn paths(&self, kind: Kind, name: &str) -> BTreeSet<&str> {
         let same = self.by_component.iter().filter(|((other_kind, other), _)| {
-            *other_kind == kind && otelconfig::model::is_same_type(kind, name, other)
+            *other_kind == kind && otelconfig::read::model::is_same_type(kind, name, other)
         });
         let paths = same.flat_map(|(_, paths)| paths);
         paths.map(String::as_str).collect()

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::diff::{Effect, EffectKind};
+use otelconfig::judge::diff::{Effect, EffectKind};
 use primitives::wording::plural;
 use proto::api;
 

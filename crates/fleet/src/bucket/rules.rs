@@ -19,7 +19,7 @@ use super::Bucket;
 use crate::desired_state::Epoch;
 use crate::membership::Exclusion;
 use crate::offer::{Failure, Reported, State, failure_of};
-use otelconfig::consistency::Consistency;
+use otelconfig::judge::consistency::Consistency;
 use primitives::digest::Digest;
 
 /// An agent that was healthy before its offer fails once it has been unhealthy for this long.

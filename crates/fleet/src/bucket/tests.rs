@@ -4,7 +4,7 @@ use super::*;
 use crate::desired_state::Epoch;
 use crate::membership::Exclusion;
 use crate::offer::{Reported, State};
-use otelconfig::consistency::Consistency;
+use otelconfig::judge::consistency::Consistency;
 use primitives::digest::Digest;
 
 fn hash(name: &str) -> Digest {

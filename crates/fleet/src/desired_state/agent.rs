@@ -5,8 +5,8 @@ use super::{
     SnapshotRole, SnapshotRollout,
 };
 use otelconfig::collector::{Installed, Need};
-use otelconfig::components::Available;
 use otelconfig::family::stop_delivery;
+use otelconfig::judge::components::Available;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use otelconfig::addon::{Addon, Hashes, Set};
-use otelconfig::components::Used;
+use otelconfig::add::addon::{Addon, Hashes, Set};
 use otelconfig::family::ability::Abilities;
+use otelconfig::judge::components::Used;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 

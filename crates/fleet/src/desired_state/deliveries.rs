@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::waves::group_of;
-use otelconfig::variables::DEFAULT_KEY;
+use otelconfig::add::variables::DEFAULT_KEY;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 
@@ -42,7 +42,7 @@ impl Rows {
         }
     }
 
-    /// See [`otelconfig::variables::Variables::by`].
+    /// See [`otelconfig::add::variables::Variables::by`].
     pub fn by(&self) -> &str {
         &self.by
     }

@@ -7,9 +7,9 @@ use super::{
     AcceptedTokens, Approvals, Combination, Combinations, Condition, Deliveries, Epoch, Owner,
     RevisionNumber, Rows, SnapshotRollout,
 };
-use otelconfig::addon::{Addon, Set};
+use otelconfig::add::addon::{Addon, Set};
 use otelconfig::collector::{Collector, Installed, Need};
-use otelconfig::components::{Available, Used, unmet};
+use otelconfig::judge::components::{Available, Used, unmet};
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Selector};
 

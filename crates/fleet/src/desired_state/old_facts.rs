@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::addon::Addon;
+use otelconfig::add::addon::Addon;
 use primitives::selector::Facts;
 
 use super::SnapshotFamily;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::*;
 use proptest::prelude::*;
 
-use otelconfig::components::{Available, Used};
 use otelconfig::family::stop_delivery;
+use otelconfig::judge::components::{Available, Used};
 use primitives::digest::Digest;
 use primitives::selector::Selector;
 

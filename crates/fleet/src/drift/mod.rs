@@ -5,7 +5,7 @@ use std::fmt;
 use crate::desired_state::RevisionNumber;
 use crate::offer::{Reported, State};
 use crate::versions::Violation;
-use otelconfig::consistency::{Content, Difference};
+use otelconfig::judge::consistency::{Content, Difference};
 use primitives::digest::Digest;
 
 /// How many previously applied hashes a record keeps.

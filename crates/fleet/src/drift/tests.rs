@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::testing::flow;
-use otelconfig::consistency::{Layer, content};
+use otelconfig::judge::consistency::{Layer, content};
 use primitives::selector::Version;
 
 fn hash(text: &str) -> Digest {

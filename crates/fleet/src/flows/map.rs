@@ -17,7 +17,7 @@ pub enum Place<'a> {
 /// Rates are records per second. The other numbers count agents, each once.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Traffic {
-    /// Whether each of [`otelconfig::model::SIGNALS`] is configured.
+    /// Whether each of [`otelconfig::read::model::SIGNALS`] is configured.
     pub signals: [bool; 4],
     /// `None` if no agent reports it.
     pub rates: [Option<f64>; 4],

@@ -2,7 +2,7 @@ use super::*;
 use crate::testing::flow;
 use crate::usage::components::{Counters, Layouts, Signal};
 use crate::usage::series::{Export, Series, Totals};
-use otelconfig::search::Topology;
+use otelconfig::read::search::Topology;
 
 /// One agent that receives logs over OTLP and gives them to every exporter, at `rate` if it has metrics.
 fn agent(role: &str, exporters: &str, rate: Option<u64>) -> Cohort {

@@ -213,7 +213,7 @@ impl fmt::Display for LeftOut {
             LeftOut::ManyCollectors => {
                 f.write_str("it is an opamp-bridge that cannot be sent this config")
             }
-            LeftOut::DoesNotAccept => f.write_str(otelconfig::gaps::REPORT_ONLY),
+            LeftOut::DoesNotAccept => f.write_str(otelconfig::judge::gaps::REPORT_ONLY),
             LeftOut::Stopped => f.write_str("its collector is stopped by order"),
             LeftOut::Shadowed(family) => write!(
                 f,
@@ -394,7 +394,7 @@ mod tests {
                 "it matches 2 roles: a, b",
                 "another agent uses the same uid",
                 "it is an opamp-bridge that cannot be sent this config",
-                otelconfig::gaps::REPORT_ONLY,
+                otelconfig::judge::gaps::REPORT_ONLY,
                 "its collector is stopped by order",
                 "shadowed by family top, which has a higher precedence",
                 "it is owned by family top, which has a higher precedence",

@@ -5,8 +5,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::gaps::Cause;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
+use otelconfig::judge::gaps::Cause;
 use serde::{Deserialize, Serialize};
 
 use super::Protection;

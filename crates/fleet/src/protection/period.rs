@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 use primitives::wording::{duration, plural, thousands};
 
 use super::Protection;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::gaps::{Cause, Situation, Verdict, cause};
+use otelconfig::judge::gaps::{Cause, Situation, Verdict, cause};
 
 /// How an agent's effective config stands to a rule. The texts are for display.
 #[derive(Clone, Debug, PartialEq, Eq)]

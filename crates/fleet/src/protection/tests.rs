@@ -1,4 +1,4 @@
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 
 use super::Protection;
 use super::period::{Extent, Summary};

@@ -1,7 +1,7 @@
 //! The verdict on one agent, by its config.
 
-use otelconfig::gaps::Cause;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
+use otelconfig::judge::gaps::Cause;
 
 use super::{Compliance, Protection};
 

@@ -187,7 +187,10 @@ impl From<Condition> for AgentCondition {
                 detail: components,
             },
             Condition::KeyChanged { family, role, key } => Self::OwnerChanging {
-                family: format!("{family}/{role}, {}", otelconfig::variables::row_name(&key)),
+                family: format!(
+                    "{family}/{role}, {}",
+                    otelconfig::add::variables::row_name(&key)
+                ),
             },
             Condition::AddonsChanged {
                 family,
@@ -196,7 +199,7 @@ impl From<Condition> for AgentCondition {
             } => Self::OwnerChanging {
                 family: format!(
                     "{family}/{role} with {}",
-                    otelconfig::addon::describe(&addons)
+                    otelconfig::add::addon::describe(&addons)
                 ),
             },
             Condition::NoRow { family, by, key } => {

@@ -191,7 +191,7 @@ impl fmt::Display for Check {
         f.write_str(self.name())?;
         match self {
             // This text reaches viewers, logs and the audit log.
-            Check::Webhook(url) => write!(f, " `{}`", otelconfig::redact::redact_text(url)),
+            Check::Webhook(url) => write!(f, " `{}`", otelconfig::read::redact::redact_text(url)),
             Check::PromQl(text) | Check::Manual(text) => {
                 write!(f, " `{text}`")
             }

@@ -14,7 +14,7 @@ use super::counts::Queued;
 use super::episodes::Activity;
 use super::stream::Stream;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
-use otelconfig::model::Output;
+use otelconfig::read::model::Output;
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
 pub const COMPONENTS_MAX: usize = 32;

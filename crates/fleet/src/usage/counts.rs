@@ -6,7 +6,7 @@ mod sources;
 
 use std::sync::Arc;
 
-use otelconfig::sensitive::PATTERNS_MAX;
+use otelconfig::add::sensitive::PATTERNS_MAX;
 
 pub(super) use sources::Names;
 

@@ -1,7 +1,7 @@
 //! What one config says about the receivers and exporters that a collector's counters name.
 
-use otelconfig::model::SIGNALS;
-use otelconfig::search::{Peer, Route, Topology};
+use otelconfig::read::model::SIGNALS;
+use otelconfig::read::search::{Peer, Route, Topology};
 use otelconfig::value::Value;
 
 use super::components::{Key, Kind, Signal};

@@ -4,7 +4,7 @@
 
 mod backlog;
 
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
 
 use self::backlog::Backlog;
 use crate::protection::{AgentVerdict, Protection};

@@ -8,8 +8,8 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::host::own_receivers;
-use otelconfig::model::{self, Config, Trait};
+use otelconfig::read::host::own_receivers;
+use otelconfig::read::model::{self, Config, Trait};
 use otelconfig::value::Value;
 
 use self::paths::{Network, Paths};

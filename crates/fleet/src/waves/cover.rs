@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use otelconfig::addon::Set;
+use otelconfig::add::addon::Set;
 
 /// Moves few such members to the front, and returns their number. `tries` gives the changed add-ons that a member would
 /// try as a canary.

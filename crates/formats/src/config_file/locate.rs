@@ -1,6 +1,6 @@
 //! Finds the collector configs in a file's documents.
 
-use otelconfig::model::{Kind, PIPELINES};
+use otelconfig::read::model::{Kind, PIPELINES};
 use otelconfig::value::{Path, Segment, Value};
 use proto::yaml::Budget;
 
@@ -178,7 +178,7 @@ fn is_config(value: &Value) -> bool {
     let value = Value::Map(
         value
             .as_map()
-            .map(otelconfig::merge::expand)
+            .map(otelconfig::read::merge::expand)
             .unwrap_or_default(),
     );
     let has_components = |kind: &Kind| {

@@ -1,6 +1,6 @@
 //! The comments by which a rendering is found again and undone.
 
-use otelconfig::model::{Config, Kind};
+use otelconfig::read::model::{Config, Kind};
 use otelconfig::value::{Map, Path, Value};
 
 use crate::yaml_file::YamlFile;
@@ -35,7 +35,7 @@ pub fn of_filled(own: &Value, rendered: &Value) -> Vec<(Path, String)> {
 
 /// `config` is the one at `at`, without the rendered components.
 pub(super) fn restore(config: &mut Value, file: &YamlFile, document: usize, at: &Path) {
-    let pipelines = Path::of(otelconfig::model::PIPELINES);
+    let pipelines = Path::of(otelconfig::read::model::PIPELINES);
     for (id, _) in file.commented(document, &at.join(&pipelines), BEFORE) {
         if let Some(Value::Map(lists)) = config.get_mut(&pipelines.key(&id)) {
             lists.retain(|key, it| key != "processors" || *it != Value::List(vec![]));

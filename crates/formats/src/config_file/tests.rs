@@ -1,6 +1,6 @@
 //! Import and rendering, on each kind of file.
 
-use otelconfig::overlay::Overlay;
+use otelconfig::add::overlay::Overlay;
 use proto::api::RenderOverlaysResponse;
 
 use super::*;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::import::{Import, differences, remove_reporting};
-use otelconfig::model::PIPELINES;
-use otelconfig::sensitive::masks;
+use otelconfig::add::sensitive::masks;
+use otelconfig::read::import::{Import, differences, remove_reporting};
+use otelconfig::read::model::PIPELINES;
 use otelconfig::value::Value;
 use primitives::wording::plural;
 use proto::api;
@@ -50,7 +50,7 @@ pub fn from_files(
     }
     import.files[0] = Record::of(&import.config).written_into(&import.files[0]);
 
-    let secrets = otelconfig::redact::literal_secrets(&import.config).into_iter();
+    let secrets = otelconfig::read::redact::literal_secrets(&import.config).into_iter();
     import.warnings.extend(secrets.map(|path| {
         format!("{path} looks like a literal secret: use a reference such as ${{env:NAME}}")
     }));
@@ -110,17 +110,18 @@ fn merged(files: &[String]) -> Result<Value, String> {
         .enumerate()
         .map(|(at, it)| Ok((at.to_string(), proto::yaml::parse(it)?)));
     let parsed: Result<_, proto::yaml::Error> = parsed.collect();
-    otelconfig::merge::merge(&parsed.map_err(|it| it.to_string())?).map_err(|it| it.to_string())
+    otelconfig::read::merge::merge(&parsed.map_err(|it| it.to_string())?)
+        .map_err(|it| it.to_string())
 }
 
 fn compare(
     import: &mut Import,
     written: &Value,
-    agents: &[otelconfig::import::Source<'_>],
+    agents: &[otelconfig::read::import::Source<'_>],
     selected: u64,
 ) {
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    let written = &otelconfig::overlay::without(written, &masks::generated(written));
+    let written = &otelconfig::add::overlay::without(written, &masks::generated(written));
     let mut compared = 0;
     for (name, all) in agents
         .iter()

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::redact::redact;
+use otelconfig::read::redact::redact;
 use otelconfig::value::{Map, Value};
 use primitives::digest::Digest;
 

@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use otelconfig::family::split_owner;
-use otelconfig::redact::redact;
+use otelconfig::read::redact::redact;
 use otelconfig::value::{Path, Value};
 use proto::api::Manifest;
 

@@ -1,6 +1,6 @@
 //! `spec.telemetry` of an imported family.
 
-use otelconfig::telemetry::{self, RECOMMENDED_INTERVAL_MS, Telemetry};
+use otelconfig::add::telemetry::{self, RECOMMENDED_INTERVAL_MS, Telemetry};
 use otelconfig::value::Value;
 
 /// Takes what Muster has generated out of a config. Returns the setting that generates it, unless the defaults do.

@@ -1,10 +1,10 @@
 //! Writes a filled recipe into a manifest. Doing so twice changes nothing, so a job can be retried.
 
 use manifest::{checks, follows_fields};
-use otelconfig::addon::Follows;
-use otelconfig::addon::follow::EVERY_PIPELINE;
-use otelconfig::model::{Config, Kind};
-use otelconfig::validate::Rule;
+use otelconfig::add::addon::Follows;
+use otelconfig::add::addon::follow::EVERY_PIPELINE;
+use otelconfig::judge::validate::Rule;
+use otelconfig::read::model::{Config, Kind};
 use otelconfig::value::{Path, Value};
 use primitives::advice::{Advice, Remedy};
 use proto::api::Manifest;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use manifest::FamilySpec;
-use otelconfig::merge;
+use otelconfig::read::merge;
 use otelconfig::value::{Map, Path, Value};
 use proto::api::Manifest;
 

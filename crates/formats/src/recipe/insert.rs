@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::model::{Config, Kind, Pipeline, Trait};
+use otelconfig::read::model::{Config, Kind, Pipeline, Trait};
 use otelconfig::value::{Path, Value};
 use primitives::advice::{Advice, Remedy};
 

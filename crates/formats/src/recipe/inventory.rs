@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use manifest::{FamilySpec, delivered_config, written_config};
-use otelconfig::drops::{is_filter, new_filters};
 use otelconfig::family::Role;
-use otelconfig::model::{Config, Kind};
+use otelconfig::judge::drops::{is_filter, new_filters};
+use otelconfig::read::model::{Config, Kind};
 use proto::api;
 
 /// An add-on, or a receiver, filter or exporter of a role.

@@ -1,7 +1,7 @@
 //! Declares the share of a piece's processors in `spec.mayDrop`, and takes a component's share out again.
 
-use otelconfig::drops::SIGNALS;
-use otelconfig::model::{Config, Kind};
+use otelconfig::judge::drops::SIGNALS;
+use otelconfig::read::model::{Config, Kind};
 use otelconfig::value::{Path, Value};
 
 use super::Piece;

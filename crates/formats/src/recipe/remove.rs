@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use manifest::{FamilySpec, delivered_config, written_config};
-use otelconfig::addon::Addon;
+use otelconfig::add::addon::Addon;
 use otelconfig::family::{Role, split_owner};
-use otelconfig::model::{Config, Kind, Pipeline};
+use otelconfig::read::model::{Config, Kind, Pipeline};
 use otelconfig::value::Path;
 use primitives::advice::{Advice, Remedy};
 use proto::api::Manifest;

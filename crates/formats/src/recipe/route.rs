@@ -2,8 +2,8 @@
 //!
 //! Its records pass the same processors as the role's own, so that the team's attributes, filters and masking hold for them too.
 
-use otelconfig::addon::follow::{pipelines_for, takes_any_signal};
-use otelconfig::model::{Config, Kind, Pipeline, Trait};
+use otelconfig::add::addon::follow::{pipelines_for, takes_any_signal};
+use otelconfig::read::model::{Config, Kind, Pipeline, Trait};
 use primitives::advice::{Advice, Remedy};
 
 pub(super) enum Route<'a> {

@@ -1,6 +1,6 @@
 //! Which overlays a config gets: those for every family, those that the request names, and those that it already has.
 
-use otelconfig::overlay::{self, Overlay};
+use otelconfig::add::overlay::{self, Overlay};
 use proto::api::RenderOverlaysRequest;
 
 use super::Error;

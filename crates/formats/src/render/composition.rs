@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::merge;
-use otelconfig::model::Kind;
-use otelconfig::overlay::{self, Overlay, signals};
+use otelconfig::add::overlay::{self, Overlay, signals};
+use otelconfig::read::merge;
+use otelconfig::read::model::Kind;
 use otelconfig::value::{Map, Path, Value};
 
 use super::earlier::{self, Options};
@@ -76,10 +76,10 @@ pub(super) fn compose(
 
 /// An `opamp` extension without Muster's mark may be another vendor's. Counts travel with the collector's own metrics.
 fn reports(config: &Value) -> bool {
-    let used = otelconfig::components::Used::by(config);
+    let used = otelconfig::judge::components::Used::by(config);
     used.of(Kind::Extension).contains("opamp")
-        && otelconfig::telemetry::why_silent(config).is_none()
-        && otelconfig::import::remove_reporting(&mut config.clone())
+        && otelconfig::add::telemetry::why_silent(config).is_none()
+        && otelconfig::read::import::remove_reporting(&mut config.clone())
 }
 
 fn why_unverified(config: &Value, counts: Option<bool>) -> Option<&'static str> {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::model::{Config, Kind, type_of};
-use otelconfig::overlay::Overlay;
-use otelconfig::sensitive::{branch, masks};
+use otelconfig::add::overlay::Overlay;
+use otelconfig::add::sensitive::{branch, masks};
+use otelconfig::read::model::{Config, Kind, type_of};
 
 use crate::config_file::ConfigFile;
 use crate::config_file::marks::RENDERED;

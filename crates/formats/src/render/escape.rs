@@ -1,7 +1,7 @@
 //! Writes an overlay's components so that they reach the collector unchanged.
 
-use otelconfig::merge;
-use otelconfig::overlay::Overlay;
+use otelconfig::add::overlay::Overlay;
+use otelconfig::read::merge;
 use otelconfig::value::{Map, Value};
 
 use crate::config_file::Form;

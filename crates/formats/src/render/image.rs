@@ -1,6 +1,6 @@
 //! Whether the image that a file names can run an overlay. A rendered config has no canary to find that out.
 
-use otelconfig::overlay::Overlay;
+use otelconfig::add::overlay::Overlay;
 use primitives::selector::Version;
 
 use super::workloads;

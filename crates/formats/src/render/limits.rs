@@ -1,7 +1,7 @@
 //! What a file does not show, and what Helm and Kubernetes do not accept.
 
-use otelconfig::merge;
-use otelconfig::model::{Config, EXTENSIONS, PIPELINES, write};
+use otelconfig::read::merge;
+use otelconfig::read::model::{Config, EXTENSIONS, PIPELINES, write};
 use otelconfig::value::{Map, Value};
 
 use crate::config_file::{ConfigFile, Form};

@@ -6,7 +6,7 @@ mod options;
 mod report;
 mod tools;
 
-use otelconfig::overlay::Overlay;
+use otelconfig::add::overlay::Overlay;
 
 use super::*;
 

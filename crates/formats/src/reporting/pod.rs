@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use otelconfig::import::REFERENCES_ATTRIBUTE;
+use otelconfig::read::import::REFERENCES_ATTRIBUTE;
 use otelconfig::value::{Map, Value};
 use serde_json::{Value as Json, json};
 

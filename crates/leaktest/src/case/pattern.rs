@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use otelconfig::leak_test::Signal::{self, Logs, Metrics, Traces};
+use otelconfig::judge::leak_test::Signal::{self, Logs, Metrics, Traces};
 use otelconfig::value::{Map, Value};
 use serde_json::Value as Json;
 

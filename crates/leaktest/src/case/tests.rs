@@ -1,5 +1,5 @@
 use otelconfig::family::ConfigFile;
-use otelconfig::leak_test::Signal;
+use otelconfig::judge::leak_test::Signal;
 
 use super::*;
 

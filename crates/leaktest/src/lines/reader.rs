@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use otelconfig::model::{Kind, is_same_type, type_of};
+use otelconfig::read::model::{Kind, is_same_type, type_of};
 use otelconfig::value::{Map, Value};
 
 use super::Lines;

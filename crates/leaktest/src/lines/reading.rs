@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use otelconfig::leak_test::Signal;
+use otelconfig::judge::leak_test::Signal;
 use otelconfig::value::{Map, Value};
 
 use super::Lines;

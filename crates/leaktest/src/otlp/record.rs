@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use otelconfig::leak_test::Signal;
+use otelconfig::judge::leak_test::Signal;
 use serde_json::{Map, Value};
 
 use super::METRIC_TYPES;

@@ -115,8 +115,8 @@ fn what_the_collector_would_skip_is_an_error() {
 #[test]
 fn the_requests_of_leak_tests_are_valid() {
     let records = crate::records::Records { now_seconds: 1 };
-    for probe in
-        otelconfig::leak_test::fields().flat_map(|it| records.probes(it, &["needle", "a needle"]))
+    for probe in otelconfig::judge::leak_test::fields()
+        .flat_map(|it| records.probes(it, &["needle", "a needle"]))
     {
         let input = Input::parse(&probe.to_string()).unwrap();
         let found = record::records(&input.requests[0].1);

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::leak_test::Signal;
-use otelconfig::model::type_of;
+use otelconfig::judge::leak_test::Signal;
+use otelconfig::read::model::type_of;
 
 use super::{Ends, Pipeline, Rig};
 

@@ -6,8 +6,8 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::PathBuf;
 
 use otelconfig::family::ConfigMap;
-use otelconfig::merge;
-use otelconfig::model::Kind;
+use otelconfig::read::merge;
+use otelconfig::read::model::Kind;
 use otelconfig::value::{Segment, Value};
 use tempfile::TempDir;
 

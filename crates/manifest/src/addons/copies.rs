@@ -1,9 +1,9 @@
 //! Add-ons that an edit of the role's pipelines passes by, mostly because they list its processors and exporters themselves.
 
-use otelconfig::addon::follow::{feeders, pipelines_for};
-use otelconfig::addon::{self, File};
+use otelconfig::add::addon::follow::{feeders, pipelines_for};
+use otelconfig::add::addon::{self, File};
 use otelconfig::family::Role;
-use otelconfig::model::{Config, Kind, Pipeline, Trait};
+use otelconfig::read::model::{Config, Kind, Pipeline, Trait};
 use otelconfig::value::Value;
 use state::partition::merged_config;
 

@@ -1,7 +1,7 @@
 //! `follows` and `exporter` of an add-on, and the file that they add to it.
 
-use otelconfig::addon::follow::EVERY_PIPELINE;
-use otelconfig::addon::{self, File, Follows};
+use otelconfig::add::addon::follow::EVERY_PIPELINE;
+use otelconfig::add::addon::{self, File, Follows};
 use otelconfig::family::{ConfigFile, Role};
 use otelconfig::value::{Map, Value};
 use state::partition::merged_config;

@@ -1,8 +1,8 @@
-use otelconfig::addon::Set;
+use otelconfig::add::addon::Set;
+use otelconfig::add::overlay::Overlay;
 use otelconfig::family::{ConfigMap, delivery_hash};
-use otelconfig::gaps::{Demand, OverlayVersion, Verdict};
-use otelconfig::overlay::Overlay;
-use otelconfig::validate::{is_valid, validate};
+use otelconfig::judge::gaps::{Demand, OverlayVersion, Verdict};
+use otelconfig::judge::validate::{is_valid, validate};
 use proptest::prelude::*;
 use proto::store;
 use serde_json::{Value as Json, json};
@@ -165,7 +165,7 @@ fn durability_variables_and_the_component_check_cover_an_addon() {
     assert!(text(&["receivers", "file_log/x", "storage"]).contains("file_storage/muster"));
     assert!(!text(&["service", "pipelines", "logs/x", "processors"]).contains("batch"));
 
-    let slim = otelconfig::components::Available::from_report([("receivers", "otlp")]);
+    let slim = otelconfig::judge::components::Available::from_report([("receivers", "otlp")]);
     let role = snapshot_roles(&revision).remove(0);
     let unmet = |agent: BTreeMap<String, String>| {
         role.unmet(Set::selecting(role.addons(), &agent), Some(&slim), &agent)

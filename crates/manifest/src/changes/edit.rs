@@ -1,6 +1,6 @@
 //! Whether one version of a family has the changes that led to another.
 
-use otelconfig::diff::Change;
+use otelconfig::judge::diff::Change;
 use otelconfig::value::{Map, Path, Value};
 
 use super::{compare, settings};

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, Addon, File};
+use otelconfig::add::addon::{self, Addon, File};
+use otelconfig::add::variables::{Values, Variables, substitute};
 use otelconfig::family::Role;
-use otelconfig::merge::{expand, merge};
-use otelconfig::model::{Config, Kind, is_same_type, type_of};
-use otelconfig::validate::{Finding, Severity, validate};
+use otelconfig::judge::validate::{Finding, Severity, validate};
+use otelconfig::read::merge::{expand, merge};
+use otelconfig::read::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
-use otelconfig::variables::{Values, Variables, substitute};
 
 use super::by_row;
 
@@ -19,7 +19,7 @@ pub(super) fn check(
     variables: Option<&Variables>,
 ) -> Vec<Finding> {
     let mut own = addon::with(bodies, &[]);
-    own.remove(otelconfig::overlay::FILE);
+    own.remove(otelconfig::add::overlay::FILE);
     let own = merge(&own).unwrap_or_default();
     let found = by_row(&role.config, variables, |values| {
         let map = |body: &Value| {
@@ -32,7 +32,7 @@ pub(super) fn check(
             .addons
             .iter()
             .filter_map(|it| Some((it, map(bodies.get(&File::Config.of(&it.name))?))));
-        otelconfig::independence::check(&map(&own), &Vec::from_iter(addons))
+        otelconfig::judge::independence::check(&map(&own), &Vec::from_iter(addons))
     });
     if !found.is_empty() {
         return found;

@@ -1,11 +1,13 @@
 //! Warns of a debug log before it exposes an agent.
 
+use otelconfig::add::addon;
+use otelconfig::add::sensitive::exits::{LOG_LEVEL, has_debug_log};
+use otelconfig::add::sensitive::masks;
 use otelconfig::family::Role;
-use otelconfig::model::{Config, Kind};
-use otelconfig::sensitive::exits::{LOG_LEVEL, has_debug_log};
-use otelconfig::sensitive::masks;
+use otelconfig::judge::validate;
+use otelconfig::read::merge;
+use otelconfig::read::model::{Config, Kind};
 use otelconfig::value::{Path, Value};
-use otelconfig::{addon, merge, validate};
 use proto::api::Finding;
 use state::partition::merged_config;
 

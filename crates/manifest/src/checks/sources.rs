@@ -1,8 +1,8 @@
 //! Receivers whose text a sensitive overlay cannot read.
 
+use otelconfig::add::sensitive::sources;
 use otelconfig::family::{ConfigMap, Role};
-use otelconfig::sensitive::sources;
-use otelconfig::validate;
+use otelconfig::judge::validate;
 use proto::api::Finding;
 use state::partition::merged_config;
 

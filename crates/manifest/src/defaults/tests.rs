@@ -1,4 +1,4 @@
-use otelconfig::addon::File;
+use otelconfig::add::addon::File;
 
 use super::*;
 use crate::{FamilySpec, Manifest, inline, parse};

@@ -67,7 +67,7 @@ fn an_overlay_extends_a_stored_family_as_release_0_4_did() {
 #[test]
 fn an_unchanged_manifest_keeps_the_file_and_the_hash_of_release_0_4() {
     let is_outdated = |it: &FamilySpec| {
-        otelconfig::durability::why_outdated(&it.roles[0].config[FILE].body).is_some()
+        otelconfig::add::durability::why_outdated(&it.roles[0].config[FILE].body).is_some()
     };
     let mut same = family("{directory: /data}").unwrap();
     assert!(!is_outdated(&same));
@@ -150,7 +150,7 @@ fn an_overlays_exporter_is_protected_also_if_the_family_has_the_same() {
             merged.at(&["exporters", id, "sending_queue", "storage"]),
             Some(&text("file_storage/muster"))
         );
-        let risks = otelconfig::restart::risks(&merged, &merged);
+        let risks = otelconfig::judge::restart::risks(&merged, &merged);
         assert_eq!(Vec::from_iter(risks.iter().map(|it| it.kind.name())), kinds);
     }
 }

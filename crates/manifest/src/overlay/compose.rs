@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, Addon, File, Follows};
+use otelconfig::add::addon::{self, Addon, File, Follows};
+use otelconfig::add::overlay::signals;
+use otelconfig::add::overlay::{self, FILE, Insertion, Overlay};
+use otelconfig::add::sensitive::branch;
+use otelconfig::add::telemetry::{self, DEFAULT_INTERVAL_MS, Telemetry};
 use otelconfig::family::ability::{Abilities, Extras};
 use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
-use otelconfig::host::LocalConfig;
-use otelconfig::leak_test::Signal;
-use otelconfig::model::{Config, Kind, write};
-use otelconfig::overlay::signals;
-use otelconfig::overlay::{self, FILE, Insertion, Overlay};
-use otelconfig::sensitive::branch;
-use otelconfig::telemetry::{self, DEFAULT_INTERVAL_MS, Telemetry};
+use otelconfig::judge::leak_test::Signal;
+use otelconfig::read::host::LocalConfig;
+use otelconfig::read::model::{Config, Kind, write};
 use otelconfig::value::{Map, Value};
 use primitives::digest::Digest;
 use primitives::memo::Memo;
@@ -233,7 +233,7 @@ fn remainder(generated: &str, known: &str) -> Option<ConfigFile> {
     );
     REMAINDERS.get_or(key, generated.len(), || {
         let [all, known] = [generated, known].map(|it| proto::yaml::parse(it).unwrap_or_default());
-        let yaml = proto::yaml::to_yaml(&otelconfig::merge::subtract(&all, Some(&known))?);
+        let yaml = proto::yaml::to_yaml(&otelconfig::read::merge::subtract(&all, Some(&known))?);
         let header: String = generated
             .split_inclusive('\n')
             .take_while(|it| it.starts_with('#'))
@@ -339,7 +339,7 @@ fn trim_signals(generated: &mut Map, authored: &Map, overlays: &[&Overlay]) {
         .iter()
         .filter(|it| it.sensitive.is_some() && it.config.starts_with(signals::TRIMMED));
     for overlay in trimmed {
-        let whole = Value::Map(otelconfig::merge::over(authored.clone(), generated));
+        let whole = Value::Map(otelconfig::read::merge::over(authored.clone(), generated));
         let components = components(&overlay.config).unwrap_or_default();
         for id in Config::of(&components).defined(Kind::Processor) {
             signals::trim_file(generated, &whole, id);
@@ -359,7 +359,7 @@ fn with_reader(generated: Map, authored: &Map, interval_ms: Option<u64>) -> Map 
         .contains_key(Kind::Connector.section())
         .then(|| telemetry.overlay(&Value::Map(authored.clone())));
     match reader {
-        Some(Ok(Value::Map(reader))) => otelconfig::merge::over(generated, &reader),
+        Some(Ok(Value::Map(reader))) => otelconfig::read::merge::over(generated, &reader),
         _ => generated,
     }
 }
@@ -420,7 +420,7 @@ fn generated_trial(overlay: &Overlay, counter: u32) -> Option<ConfigMap> {
 }
 
 fn with_components(frame: Map, overlay: &Overlay) -> Option<ConfigMap> {
-    let config = otelconfig::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
+    let config = otelconfig::read::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
     let file = ConfigFile {
         body: proto::yaml::to_yaml(&Value::Map(config)),
         content_type: CONTENT_TYPE.to_owned(),

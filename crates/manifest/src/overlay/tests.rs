@@ -1,5 +1,5 @@
+use otelconfig::add::overlay::FILE;
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
-use otelconfig::overlay::FILE;
 use state::partition::merged_config;
 
 use super::*;
@@ -262,7 +262,7 @@ fn a_search_and_a_policy_agree_on_what_each_engine_masks() {
         panic!()
     };
     let search =
-        otelconfig::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
+        otelconfig::read::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
     let local = "service: {pipelines: {logs/local: {receivers: [otlp], exporters: [otlp]}}}";
     for native in ["[]", "[web]"] {
         for (action, pattern, extra, is_masked) in [
@@ -283,8 +283,10 @@ fn a_search_and_a_policy_agree_on_what_each_engine_masks() {
                 .config;
             files.extend(role(&[("local", extra)]).config);
             let config = merged_config(&files).unwrap();
-            let is_found = search.matches(&otelconfig::search::Topology::of(&config).unwrap());
-            let complies = otelconfig::validate::check_policies(&config, &policy.rules).is_empty();
+            let is_found =
+                search.matches(&otelconfig::read::search::Topology::of(&config).unwrap());
+            let complies =
+                otelconfig::judge::validate::check_policies(&config, &policy.rules).is_empty();
             assert_eq!(
                 (is_found, complies),
                 (Some(!is_masked), is_masked),
@@ -325,7 +327,7 @@ fn changes_between_versions_are_the_authors_and_hide_secrets() {
 #[test]
 fn a_teams_processor_with_the_name_of_an_overlay_masks_nothing() {
     let search =
-        otelconfig::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
+        otelconfig::read::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
     let overlay = |written: &str| match of_kind("Overlay", &format!("sensitive: {{{written}}}")) {
         Manifest::Overlay { spec, .. } => spec,
         other => panic!("{other:?}"),
@@ -350,7 +352,7 @@ fn a_teams_processor_with_the_name_of_an_overlay_masks_nothing() {
         ]);
         let composed = compose("web", &[own], &[(&counting, &[])]).unwrap();
         let topology =
-            otelconfig::search::Topology::of(&merged_config(&composed[0].config).unwrap());
+            otelconfig::read::search::Topology::of(&merged_config(&composed[0].config).unwrap());
         assert_eq!(search.matches(&topology.unwrap()), Some(true), "{id}");
     }
 }
@@ -371,7 +373,7 @@ fn the_shortest_interval_of_the_overlays_is_that_of_their_reader() {
         let overlays = Vec::from_iter(overlays.iter().map(|it| (*it, &[][..])));
         let roles = compose("web", &[role(&[("a", &logs("[]"))])], &overlays).unwrap();
         let mut config = merged_config(&roles[0].config).unwrap();
-        otelconfig::telemetry::remove_reader(&mut config)
+        otelconfig::add::telemetry::remove_reader(&mut config)
     };
 
     let (plain, quick) = (overlay("a", ""), overlay("a", ", interval: 10s"));
@@ -398,9 +400,9 @@ fn a_role_gets_only_the_masking_of_its_own_signals_if_no_local_file_can_add_one(
     let masked_signals = |overlay: &Overlay, role: &Role| {
         let roles = compose("web", std::slice::from_ref(role), &[(overlay, &[])]).unwrap();
         let merged = merged_config(&roles[0].config).unwrap();
-        let config = otelconfig::model::Config::of(&merged);
+        let config = otelconfig::read::model::Config::of(&merged);
         let is_masked = |signal: &&str| {
-            otelconfig::sensitive::masks::patterns(config, "transform/personal-data", signal)
+            otelconfig::add::sensitive::masks::patterns(config, "transform/personal-data", signal)
                 .contains(&"email")
         };
         Vec::from_iter(["logs", "metrics", "traces"].into_iter().filter(is_masked))
@@ -408,10 +410,10 @@ fn a_role_gets_only_the_masking_of_its_own_signals_if_no_local_file_can_add_one(
 
     let merging = role(&[("a", &logs("[]").replace("logs", "traces"))]);
     let mut replacing = merging.clone();
-    let clearing = otelconfig::merge::CLEARING_FILE.to_owned();
+    let clearing = otelconfig::read::merge::CLEARING_FILE.to_owned();
     replacing
         .config
-        .insert(clearing, otelconfig::host::clearing_file());
+        .insert(clearing, otelconfig::read::host::clearing_file());
     let all = ["logs", "metrics", "traces"];
     assert_eq!(masked_signals(&spec, &replacing), ["traces"]);
     assert_eq!(masked_signals(&spec, &merging), all);
@@ -420,7 +422,7 @@ fn a_role_gets_only_the_masking_of_its_own_signals_if_no_local_file_can_add_one(
     let earlier = Overlay {
         config: spec
             .config
-            .replace(otelconfig::overlay::signals::TRIMMED, ""),
+            .replace(otelconfig::add::overlay::signals::TRIMMED, ""),
         ..*spec
     };
     assert_eq!(masked_signals(&earlier, &replacing), all);

@@ -1,6 +1,6 @@
 //! Checks a pattern, and its regex as the collector's RE2 will read it. Rust's syntax is larger, and its `\w` is not ASCII.
 
-use otelconfig::sensitive::{MASK, Pattern, built_in_names, compile_re2};
+use otelconfig::add::sensitive::{MASK, Pattern, built_in_names, compile_re2};
 use regex::Regex;
 use regex_syntax::ast::{self, AssertionKind, Ast, ClassSetItem, Flag, Span};
 

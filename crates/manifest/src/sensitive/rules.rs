@@ -1,6 +1,6 @@
 //! `native`, `keys`, `allow` and `hash` of `spec.sensitive`.
 
-use otelconfig::sensitive::{NO_FAMILY, Rules, Sensitive};
+use otelconfig::add::sensitive::{NO_FAMILY, Rules, Sensitive};
 use otelconfig::value::{Map, Value};
 
 use super::{AT, pattern};

@@ -2,7 +2,7 @@
 //!
 //! Where a file could mean two things, it is refused.
 
-use otelconfig::variables::{Values, row_name};
+use otelconfig::add::variables::{Values, row_name};
 use primitives::table::Splitter;
 
 use super::header::{Header, KeyColumn, Wanted};
@@ -55,7 +55,7 @@ pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<KeyColum
             ));
         }
         // The caller reports the limit.
-        if rows.len() > 100 * otelconfig::variables::ROWS_MAX {
+        if rows.len() > 100 * otelconfig::add::variables::ROWS_MAX {
             break;
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::variables::is_name;
+use otelconfig::add::variables::is_name;
 
 use super::check_name;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use otelconfig::add::variables::{Secrets, Values, Variables, may_refer};
 use otelconfig::family::Role;
 use otelconfig::value::Value;
-use otelconfig::variables::{Secrets, Values, Variables, may_refer};
 use proto::api;
 
 use crate::FamilySpec;

@@ -1,4 +1,4 @@
-use otelconfig::policy::FleetPolicy;
+use otelconfig::judge::policy::FleetPolicy;
 use serde_json::json;
 
 use super::*;
@@ -180,7 +180,7 @@ fn validation_and_policies_see_each_row() {
         &[policy],
         &family.roles,
         family.variables.as_ref(),
-        |roles, rules| otelconfig::census::Census::of(roles, rules),
+        |roles, rules| otelconfig::judge::census::Census::of(roles, rules),
     ));
     assert!(
         matches!(&forbidden[..], [it] if it.contains("(in row `b`)")),
@@ -239,7 +239,7 @@ fn a_policy_can_refuse_a_row_whose_destination_is_unknown() {
             &[policy],
             &family.roles,
             family.variables.as_ref(),
-            |roles, rules| otelconfig::census::Census::of(roles, rules),
+            |roles, rules| otelconfig::judge::census::Census::of(roles, rules),
         );
         assert!(
             found.len() == 1

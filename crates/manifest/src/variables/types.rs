@@ -1,9 +1,11 @@
 //! Warns where the look of one row's value gives a setting a type that was hardly meant.
 
+use otelconfig::add::variables::{
+    Reference, Variables, may_refer, references, row_names, substitute,
+};
 use otelconfig::family::Role;
-use otelconfig::validate::Finding;
+use otelconfig::judge::validate::Finding;
 use otelconfig::value::{Segment, Value};
-use otelconfig::variables::{Reference, Variables, may_refer, references, row_names, substitute};
 
 pub(crate) fn warnings(role: &Role, variables: &Variables) -> Vec<Finding> {
     let files = role.config.values().filter(|it| may_refer(&it.body));

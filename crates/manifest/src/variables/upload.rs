@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use otelconfig::add::variables::Variables;
 use otelconfig::value::Value;
-use otelconfig::variables::Variables;
 use proto::api;
 
 use super::header::Wanted;

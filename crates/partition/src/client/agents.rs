@@ -76,7 +76,7 @@ pub(crate) fn searchable_config(partition: &Partition, agent: &store::Agent) -> 
     let mut config = agent.effective.clone()?;
     for file in &mut config.files {
         file.substitutions
-            .fill(otelconfig::search::AGENT_SPECIFIC.to_owned());
+            .fill(otelconfig::read::search::AGENT_SPECIFIC.to_owned());
     }
     let mut config = merged_effective(partition, &config)?;
     let text = state::control::masks::Text::Config;

@@ -5,7 +5,7 @@ use fleet::churn::{Agent, Identity};
 use fleet::desired_state::Combination;
 use fleet::desired_state::{Desired, Earlier};
 use fleet::offer::State;
-use otelconfig::addon::Set;
+use otelconfig::add::addon::Set;
 use otelconfig::family::ability::Abilities;
 use primitives::digest::Digest;
 use primitives::selector::Facts;

@@ -1,6 +1,6 @@
 //! Loads the component list of each collector build once, for all agents that report its hash.
 
-use otelconfig::components::Available;
+use otelconfig::judge::components::Available;
 use prost::Message;
 use proto::opamp::AvailableComponents;
 use proto::store;

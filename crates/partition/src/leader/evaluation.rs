@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use fleet::desired_state::{Desired, Snapshot};
-use otelconfig::variables::Mask;
+use otelconfig::add::variables::Mask;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::edge::{Report, Transport};

@@ -8,7 +8,7 @@ use fleet::queues::Exporters;
 use fleet::usage::balance::{self, Balance};
 use fleet::usage::ends::Ends;
 use fleet::usage::wiring::Wiring;
-use otelconfig::restart::abandoned_queues;
+use otelconfig::judge::restart::abandoned_queues;
 use otelconfig::value::Value;
 use parking_lot::MutexGuard;
 use primitives::digest::Digest;

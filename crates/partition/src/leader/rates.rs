@@ -113,7 +113,7 @@ mod tests {
     use fleet::flows::{Cohort, Gateways, draw};
     use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
     use fleet::usage::series::{Export, Totals};
-    use otelconfig::search::Topology;
+    use otelconfig::read::search::Topology;
 
     use super::*;
 

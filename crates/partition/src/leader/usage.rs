@@ -16,7 +16,7 @@ use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
 use fleet::usage::status::{self, Setup, State, Trouble};
-use otelconfig::sensitive::branch::{MASKED, UNREADABLE};
+use otelconfig::add::sensitive::branch::{MASKED, UNREADABLE};
 use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use proto::edge::{ComponentSample, CountSample, LoggedError, Sample, notice};
 use proto::store::Link;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use fleet::desired_state::Combinations;
-use otelconfig::addon::{self, Hashes};
+use otelconfig::add::addon::{self, Hashes};
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use proto::store;

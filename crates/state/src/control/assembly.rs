@@ -9,10 +9,10 @@
 //!
 //! [`assemble`] chooses among those files and renders them. The Supervisor merges the result in the order of the names.
 
-use otelconfig::addon;
+use otelconfig::add::addon;
+use otelconfig::add::variables::Values;
 use otelconfig::family::ConfigMap;
 use otelconfig::family::ability::Abilities;
-use otelconfig::variables::Values;
 use primitives::digest::Digest;
 use proto::store;
 

@@ -11,15 +11,15 @@ use fleet::rollout::{
 };
 use fleet::waves::Size;
 use fleet::{drift, versions};
-use otelconfig::addon::{Addon, Follows};
+use otelconfig::add::addon::{Addon, Follows};
+use otelconfig::add::durability::Durability;
+use otelconfig::add::telemetry::Telemetry;
 use otelconfig::collector::{Collector, Package};
-use otelconfig::components;
-use otelconfig::drops::Shares;
-use otelconfig::durability::Durability;
 use otelconfig::family::ability::{Abilities, Extras};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
-use otelconfig::telemetry::Telemetry;
-use otelconfig::validate::{Policy, Rule};
+use otelconfig::judge::components;
+use otelconfig::judge::drops::Shares;
+use otelconfig::judge::validate::{Policy, Rule};
 use primitives::digest::Digest;
 use primitives::selector::{Selector, Version};
 use primitives::share::WHOLE;
@@ -212,7 +212,7 @@ pub fn policy(stored: &store::Policy) -> Option<Policy> {
             processor: rule.processor,
         },
         store::policy::Rule::Forbid(rule) => Rule::ForbidComponent {
-            kind: otelconfig::model::Kind::of_section(&format!("{}s", rule.kind))?,
+            kind: otelconfig::read::model::Kind::of_section(&format!("{}s", rule.kind))?,
             component: rule.component,
         },
     };

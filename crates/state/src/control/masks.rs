@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
-use otelconfig::sensitive::{Finder, keys};
+use otelconfig::add::sensitive::{Finder, keys};
+use otelconfig::add::variables::{Mask, Secrets};
 use otelconfig::value::Value;
-use otelconfig::variables::{Mask, Secrets};
 use parking_lot::Mutex;
 use primitives::digest::Digest;
 use primitives::memo::Memo;

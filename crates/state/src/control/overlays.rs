@@ -2,12 +2,12 @@
 //!
 //! An overlay is stored like a family named `overlay/NAME`, so that approvals, previews and rollouts need no second form.
 
-use otelconfig::exception::Exception;
-use otelconfig::leak_test::LeakTest;
-use otelconfig::model::Kind;
-use otelconfig::overlay::{Insertion, Overlay, PREFIX, qualified};
-use otelconfig::policy::FleetPolicy;
-use otelconfig::sensitive::{Pattern, Rules, Sensitive};
+use otelconfig::add::overlay::{Insertion, Overlay, PREFIX, qualified};
+use otelconfig::add::sensitive::{Pattern, Rules, Sensitive};
+use otelconfig::judge::exception::Exception;
+use otelconfig::judge::leak_test::LeakTest;
+use otelconfig::judge::policy::FleetPolicy;
+use otelconfig::read::model::Kind;
 use primitives::selector::{Selector, Version};
 use proto::store;
 

@@ -1,10 +1,10 @@
 //! Whether a revision's collectors send their own metrics to Muster.
 
-use otelconfig::family::ability::Abilities;
-use otelconfig::overlay;
-use otelconfig::telemetry::{
+use otelconfig::add::overlay;
+use otelconfig::add::telemetry::{
     self, DEFAULT_INTERVAL_MS, ENDPOINT_VARIABLE, RECOMMENDED_INTERVAL_MS,
 };
+use otelconfig::family::ability::Abilities;
 use proto::store;
 
 /// How often a composed revision's configs send metrics, whether `spec.telemetry`, the defaults or an overlay added the reader.

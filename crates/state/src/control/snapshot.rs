@@ -8,8 +8,8 @@ use fleet::desired_state::{
     RolledBackRollout, Snapshot, SnapshotFamily, SnapshotPin, SnapshotRole, SnapshotRollout,
 };
 use fleet::rollout::{self, Rollout};
-use otelconfig::components::Used;
 use otelconfig::family::{default_baseline, delivery_hash};
+use otelconfig::judge::components::Used;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use primitives::selector::Selector;
@@ -139,7 +139,7 @@ pub fn bridge_resources(revision: &store::Revision) -> Vec<(Digest, BTreeSet<Str
     for stored in roles.filter(|role| {
         role.config
             .keys()
-            .any(|key| otelconfig::bridge::is_key(key))
+            .any(|key| otelconfig::read::bridge::is_key(key))
     }) {
         let Some(role) = convert::role(stored) else {
             continue;
@@ -358,7 +358,7 @@ fn deliveries(revision: &store::Revision, role: &store::Role) -> Deliveries {
 pub fn needs(role: &store::Role) -> Arc<Used> {
     match role.addons.is_empty() {
         true => needs_of(&role.config),
-        false => needs_of(&otelconfig::addon::with(&role.config, &[])),
+        false => needs_of(&otelconfig::add::addon::with(&role.config, &[])),
     }
 }
 
@@ -368,8 +368,8 @@ pub(super) fn needs_of(stored: &BTreeMap<String, store::ConfigFile>) -> Arc<Used
     cell.get_or_init(|| {
         let config = convert::config_map(stored);
         let used = Used {
-            own_metrics: config.contains_key(otelconfig::telemetry::FILE),
-            min_version: otelconfig::overlay::min_version(&config),
+            own_metrics: config.contains_key(otelconfig::add::telemetry::FILE),
+            min_version: otelconfig::add::overlay::min_version(&config),
             ..merged_config(&config)
                 .map(|it| Used::by(&it))
                 .unwrap_or_default()

@@ -17,7 +17,7 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::overlay::PREFIX;
+use otelconfig::add::overlay::PREFIX;
 use prost::Message;
 use proto::store::{Entry, FilePart, Revision, Write};
 

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::desired_state::Rows;
-use otelconfig::family::{ConfigMap, delivery_hash};
-use otelconfig::value::{Segment, Value};
-use otelconfig::variables::{
+use otelconfig::add::variables::{
     Reference, UnknownRow, Values, Variables, may_refer, references, substitute,
 };
+use otelconfig::family::{ConfigMap, delivery_hash};
+use otelconfig::value::{Segment, Value};
 use parking_lot::Mutex;
 use primitives::digest::Digest;
 use proto::store;
@@ -224,7 +224,7 @@ impl Merged {
 
     /// From the parsed files, by name.
     pub fn of_parsed(files: &BTreeMap<String, Value>) -> Option<Self> {
-        otelconfig::merge::merge(files).ok().map(Merged)
+        otelconfig::read::merge::merge(files).ok().map(Merged)
     }
 
     /// Without values, the references stay in place.

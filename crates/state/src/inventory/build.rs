@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use otelconfig::components::Available;
+use otelconfig::judge::components::Available;
 use proto::opamp::AvailableComponents;
 
 /// A component list as agents name it.

@@ -22,7 +22,7 @@ use std::iter::Peekable;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use otelconfig::components::Available;
+use otelconfig::judge::components::Available;
 use parking_lot::{RwLock, RwLockReadGuard};
 use prost::Message;
 use proto::store::{self, MemberChunk};

@@ -6,8 +6,8 @@ use fleet::desired_state::{
 use fleet::drift::{self, Identity};
 use fleet::offer::{Reported, State};
 use fleet::restored::LastFullReport;
-use otelconfig::host::Overlap;
-use otelconfig::sensitive::exits::Exits;
+use otelconfig::add::sensitive::exits::Exits;
+use otelconfig::read::host::Overlap;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;

@@ -8,10 +8,10 @@ use fleet::desired_state::{Epoch, OldFact, Ownership, PreviousOwner};
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
-use otelconfig::bridge::{self, Managed};
+use otelconfig::add::sensitive::exits::Exits;
 use otelconfig::collector::Installed;
-use otelconfig::host::Overlap;
-use otelconfig::sensitive::exits::Exits;
+use otelconfig::read::bridge::{self, Managed};
+use otelconfig::read::host::Overlap;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;
@@ -650,7 +650,7 @@ pub fn effective_key(agent: &store::Agent) -> String {
     let files = agent
         .effective
         .iter()
-        .flat_map(|e| otelconfig::merge::in_effect(&e.files, |file| &file.name));
+        .flat_map(|e| otelconfig::read::merge::in_effect(&e.files, |file| &file.name));
     // `hex::encode` appends character by character, which slows down a restart.
     let mut key = Vec::with_capacity(64);
     for file in files.filter(|file| !file.body.is_empty()) {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use fleet::offer::Reported;
-use otelconfig::host::Overlap;
-use otelconfig::sensitive::exits::Exits;
+use otelconfig::add::sensitive::exits::Exits;
+use otelconfig::read::host::Overlap;
 use primitives::digest::Digest;
 use proto::store::Link;
 use proto::uid::Uid;

@@ -1,7 +1,7 @@
 //! The stored form of a step's matches.
 
 use fleet::usage::counts::{Matches, SIGNALS, Source, Subject};
-use otelconfig::sensitive::branch::{MASKED, UNREADABLE};
+use otelconfig::add::sensitive::branch::{MASKED, UNREADABLE};
 use proto::store::LeakCount;
 
 const ANY: u8 = 253;

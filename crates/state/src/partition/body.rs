@@ -161,7 +161,10 @@ pub(super) fn placeholder(index: usize) -> String {
 /// Shows each placeholder as `(own)`, to display a body that is not tied to one agent.
 pub fn anonymous(shared: String) -> String {
     let count = shared.matches(PLACEHOLDER).count().min(VALUES_MAX);
-    restore(shared, &vec![otelconfig::sharing::OWN.to_owned(); count])
+    restore(
+        shared,
+        &vec![otelconfig::read::sharing::OWN.to_owned(); count],
+    )
 }
 
 /// Puts an agent's values back.
@@ -190,14 +193,14 @@ pub fn merged(
     config: &proto::store::EffectiveConfig,
     read: impl Fn(&[u8]) -> Option<Vec<u8>>,
 ) -> Option<otelconfig::value::Value> {
-    let files = otelconfig::merge::in_effect(&config.files, |file| &file.name).map(|file| {
+    let files = otelconfig::read::merge::in_effect(&config.files, |file| &file.name).map(|file| {
         let text = restore(
             String::from_utf8(read(&file.body)?).ok()?,
             &file.substitutions,
         );
         Some((file.name.clone(), proto::yaml::parse(&text).ok()?))
     });
-    otelconfig::merge::merge(&files.collect::<Option<_>>()?).ok()
+    otelconfig::read::merge::merge(&files.collect::<Option<_>>()?).ok()
 }
 
 #[cfg(test)]

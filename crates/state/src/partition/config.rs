@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason};
 use otelconfig::family::{ConfigMap, delivery_hash, nop_baseline};
-use otelconfig::host::{LocalConfig, Removal};
+use otelconfig::read::host::{LocalConfig, Removal};
 use otelconfig::value::{Path, Value};
 use primitives::digest::Digest;
 
@@ -60,24 +60,24 @@ pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<Arc<De
 
 /// The config map as one document, as a supervisor merges it.
 pub fn merged_config(config: &ConfigMap) -> Option<Value> {
-    otelconfig::merge::merge(&parsed(config)?).ok()
+    otelconfig::read::merge::merge(&parsed(config)?).ok()
 }
 
 /// What `new` removes from `old` and a local file can bring back. No host has a copy of Muster's generated files.
 pub fn removals(old: &ConfigMap, new: &ConfigMap) -> Vec<Removal> {
     let mut authored = old.clone();
     authored.retain(|name, _| {
-        !otelconfig::durability::is_file(name) && !otelconfig::overlay::is_file(name)
+        !otelconfig::add::durability::is_file(name) && !otelconfig::add::overlay::is_file(name)
     });
     let configs = merged_config(&authored).zip(merged_config(new));
     configs.map_or(vec![], |(before, after)| {
-        otelconfig::host::removals(&before, &after, LocalConfig::of(new))
+        otelconfig::read::host::removals(&before, &after, LocalConfig::of(new))
     })
 }
 
 /// The keys of the config map that the config loader drops at random.
 pub fn unstable_keys(config: &ConfigMap) -> BTreeSet<Path> {
-    otelconfig::consistency::unstable_keys(&parsed(config).unwrap_or_default())
+    otelconfig::judge::consistency::unstable_keys(&parsed(config).unwrap_or_default())
 }
 
 fn parsed(config: &ConfigMap) -> Option<BTreeMap<String, Value>> {

@@ -34,9 +34,9 @@ mod words;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use otelconfig::redact::redact_text;
+use otelconfig::add::variables::Mask;
+use otelconfig::read::redact::redact_text;
 use otelconfig::value::Value;
-use otelconfig::variables::Mask;
 use primitives::digest::Digest;
 use proto::opamp::{AgentConfigObject, AgentToServer};
 use proto::store::{self, EffectiveFile, Write};
@@ -276,7 +276,7 @@ fn by_template(
 }
 
 fn redacted_config(config: &Value, mask: &Mask) -> Value {
-    let mut config = otelconfig::redact::redact(config);
+    let mut config = otelconfig::read::redact::redact(config);
     mask.hide_in_config(&mut config);
     config
 }

@@ -1,6 +1,6 @@
 //! Hides known secrets in the errors of a report, before any of it is stored, audited or logged.
 
-use otelconfig::variables::Mask;
+use otelconfig::add::variables::Mask;
 use proto::opamp::{AgentToServer, ComponentHealth};
 
 use super::merge::{ERROR_BYTES_MAX, cut};

@@ -1,7 +1,7 @@
 //! Merges a message into an agent's record. An absent field is unchanged, and timestamps and ordering are not changes.
 
-use otelconfig::redact::redact_text;
-use otelconfig::variables::Mask;
+use otelconfig::add::variables::Mask;
+use otelconfig::read::redact::redact_text;
 use primitives::digest::Digest;
 use prost::Message;
 use proto::opamp::{self, AgentToServer, any_value};

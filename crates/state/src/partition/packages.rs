@@ -1,6 +1,6 @@
 //! Reduces an agent's package statuses to what its record keeps.
 
-use otelconfig::redact::redact_text;
+use otelconfig::read::redact::redact_text;
 use proto::opamp::{PackageStatusEnum, PackageStatuses};
 use proto::store::{self, PackageState};
 

@@ -10,8 +10,8 @@ use fleet::desired_state::{
     Desired, Reason, ResolvedAssignment, RevisionNumber, Snapshot, SnapshotRole, desired_borrowed,
 };
 use fleet::restored::Doubt;
-use otelconfig::consistency::Consistency;
 use otelconfig::family::stop_delivery;
+use otelconfig::judge::consistency::Consistency;
 use primitives::digest::Digest;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Match};

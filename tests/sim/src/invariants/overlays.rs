@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use otelconfig::add::overlay::FILE;
 use otelconfig::family::delivery_hash;
-use otelconfig::overlay::FILE;
 use primitives::digest::Digest;
 use prost::Message;
 use proto::store::{self, RolloutState};

@@ -1,6 +1,6 @@
 //! A Supervisor with a WebSocket, and its collector. It processes no data.
 
-use otelconfig::merge::{order, over};
+use otelconfig::read::merge::{order, over};
 use otelconfig::value::{Map, Value};
 use proto::edge::{Answer, CountSample, Report, Sample, Session, Transport};
 use proto::opamp::{

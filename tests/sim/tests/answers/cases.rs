@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use otelconfig::merge::expand;
+use otelconfig::read::merge::expand;
 use otelconfig::value::{Map, Value};
 
 pub struct Defaults {

@@ -1,6 +1,6 @@
 //! A scenario's agent that also reports an effective config and exports counts. It processes no data.
 
-use otelconfig::merge::over;
+use otelconfig::read::merge::over;
 use otelconfig::value::{Map, Value};
 use proto::edge::{CountSample, Sample};
 use proto::opamp::{
@@ -186,7 +186,7 @@ impl Process {
 
 fn merged(files: &AgentConfigMap) -> Map {
     let mut config = Map::new();
-    for name in otelconfig::merge::order(files.config_map.keys().map(String::as_str)) {
+    for name in otelconfig::read::merge::order(files.config_map.keys().map(String::as_str)) {
         let text = str::from_utf8(&files.config_map[name].body).unwrap();
         config = over(config, &parse_map(text));
     }

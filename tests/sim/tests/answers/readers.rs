@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use fleet::flows::{Cohort, Gateways, Place, draw};
-use otelconfig::diff;
-use otelconfig::search::{Peer, Search, Topology};
-use otelconfig::validate::{Rule, check_policies};
+use otelconfig::judge::diff;
+use otelconfig::judge::validate::{Rule, check_policies};
+use otelconfig::read::search::{Peer, Search, Topology};
 use otelconfig::value::Value;
 use partition::client::configs;
 use state::inventory::effective_key;

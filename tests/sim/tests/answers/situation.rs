@@ -1,7 +1,7 @@
 //! Takes a server, one family and its two collectors through the steps of a case.
 
 use control::ops;
-use otelconfig::merge::over;
+use otelconfig::read::merge::over;
 use otelconfig::value::{Map, Value};
 use proto::api;
 use proto::store::{Rollout, RolloutState};

@@ -4,7 +4,7 @@ use control::controller::Verb;
 use control::documents::lookup;
 use control::ops::{self, Caller};
 use fleet::governance::actor::Role;
-use otelconfig::overlay::FILE;
+use otelconfig::add::overlay::FILE;
 use partition::control::Documents;
 use proto::api;
 use proto::store::{self, RolloutState};

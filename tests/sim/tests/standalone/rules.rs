@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::Bucket;
 use fleet::reasons::Waiting;
+use otelconfig::add::overlay::FILE;
 use otelconfig::family::stop_delivery;
-use otelconfig::overlay::FILE;
 use partition::control::Documents;
 use partition::control::overlays::version_in;
 use partition::ledger::table;

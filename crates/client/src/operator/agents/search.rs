@@ -1,7 +1,7 @@
 //! The config search of `muster agents list` and `count`.
 
 use clap::Args;
-use otelconfig::sensitive::masks;
+use otelconfig::add::sensitive::masks;
 use proto::api::{ConfigSearch, ConfigSearchResult};
 
 use crate::output::notice;

@@ -121,7 +121,7 @@ fn step(result: &Applied, behind: &[api::SyncDetail]) -> Step {
         return Step::Failed(result.held.clone());
     }
     let name = match result.kind.as_str() {
-        "Overlay" => otelconfig::overlay::qualified(&result.name),
+        "Overlay" => otelconfig::add::overlay::qualified(&result.name),
         _ => result.name.clone(),
     };
     match behind.iter().find(|it| it.family == name) {

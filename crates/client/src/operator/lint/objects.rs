@@ -2,10 +2,10 @@
 
 use manifest::locate::{Document, Place};
 use manifest::{FamilySpec, Manifest, checks};
-use otelconfig::census::Census;
-use otelconfig::host::LocalConfig;
-use otelconfig::overlay::Overlay;
-use otelconfig::policy::FleetPolicy;
+use otelconfig::add::overlay::Overlay;
+use otelconfig::judge::census::Census;
+use otelconfig::judge::policy::FleetPolicy;
+use otelconfig::read::host::LocalConfig;
 use proto::api::{Finding, FindingKind};
 
 use crate::render::lint::{Problem, Severity};
@@ -22,7 +22,7 @@ impl Object<'_> {
         match &self.manifest {
             Manifest::Family(family) => format!("family/{}", family.name),
             Manifest::Plan { name, .. } => format!("plan/{name}"),
-            Manifest::Overlay { spec, .. } => otelconfig::overlay::qualified(&spec.name),
+            Manifest::Overlay { spec, .. } => otelconfig::add::overlay::qualified(&spec.name),
             Manifest::Policy(policy) => format!("policy/{}", policy.name),
             Manifest::Budget(_) => "budget/fleet".to_owned(),
         }

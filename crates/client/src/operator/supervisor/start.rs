@@ -5,10 +5,10 @@
 use std::path::Path;
 
 use formats::reporting::metrics_endpoint;
-use otelconfig::durability::{self, Durability};
-use otelconfig::model::{Config, Kind, PIPELINES, type_of};
+use otelconfig::add::durability::{self, Durability};
+use otelconfig::read::model::{Config, Kind, PIPELINES, type_of};
+use otelconfig::read::{host, merge};
 use otelconfig::value::{Map, Value};
-use otelconfig::{host, merge};
 use proto::api;
 
 use super::{CLEAR_PIPELINES, FIRST_WITH_SAFE_START, SupervisorArgs};
@@ -90,7 +90,8 @@ impl LocalFiles {
         let text = |config: &Map| proto::yaml::to_yaml(&Value::Map(config.clone()));
         api::MaskConfigRequest {
             config: self.config.as_ref().map(text).unwrap_or_default(),
-            native: self.has(Kind::Processor, otelconfig::sensitive::branch::NATIVE) == Some(true),
+            native: self.has(Kind::Processor, otelconfig::add::sensitive::branch::NATIVE)
+                == Some(true),
         }
     }
 
@@ -156,7 +157,8 @@ impl LocalFiles {
         }
         if masks {
             let pipelines = start.at(&PIPELINES).and_then(Value::as_map);
-            let service = otelconfig::model::write::service(pipelines.cloned().unwrap_or_default());
+            let service =
+                otelconfig::read::model::write::service(pipelines.cloned().unwrap_or_default());
             let whole = Map::from([("service".to_owned(), service)]);
             added = Value::Map(merge::over(
                 added.as_map().cloned().unwrap_or_default(),

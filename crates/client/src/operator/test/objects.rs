@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use manifest::{FamilySpec, Manifest};
+use otelconfig::add::overlay::{Overlay, qualified};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
-use otelconfig::leak_test::{LeakTest, Signal};
-use otelconfig::model::{Kind, type_of};
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::policy::FleetPolicy;
+use otelconfig::judge::leak_test::{LeakTest, Signal};
+use otelconfig::judge::policy::FleetPolicy;
+use otelconfig::read::model::{Kind, type_of};
 use primitives::selector::Selector;
 use serde_json::json;
 use state::control::variables::pipeline_renderings;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::desired_state::AcceptedTokens;
 use fleet::rollout::{Rollout, default_plan};
-use otelconfig::components;
+use otelconfig::judge::components;
 use partition::client::Query;
 use partition::control::{plan_spec, revision_settings, tokens};
 use partition::ledger::Fatal;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use fleet::protection::Protection;
 use fleet::protection::incident::{Incident, PAUSE_S};
-use otelconfig::gaps::Cause;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
+use otelconfig::judge::gaps::Cause;
 use proto::store::{AgentMatches, GapSpan, MatchSpan};
 use proto::uid::Uid;
 use state::leaks::counts;

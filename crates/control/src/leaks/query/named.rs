@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fleet::protection::Protection;
 use fleet::protection::period::Extent;
-use otelconfig::gaps::Demand;
+use otelconfig::judge::gaps::Demand;
 use proto::store::Link;
 use state::inventory::Row;
 

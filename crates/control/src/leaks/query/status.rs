@@ -3,9 +3,9 @@
 use fleet::protection::{Compliance, Protection};
 use fleet::usage::counts::{Step, Subject};
 use fleet::usage::series::Series;
-use otelconfig::gaps::{Cause, Verdict};
-use otelconfig::sensitive::Sensitive;
-use otelconfig::sensitive::status::{Evidence, Reporting, Status};
+use otelconfig::add::sensitive::Sensitive;
+use otelconfig::add::sensitive::status::{Evidence, Reporting, Status};
+use otelconfig::judge::gaps::{Cause, Verdict};
 use primitives::wording::plural;
 use proto::opamp::AgentCapabilities;
 use proto::store::{LeakRowKind, Link};
@@ -312,7 +312,7 @@ impl Reader<'_> {
 fn why_uncounted(agent: &Counted<'_>) -> String {
     let text = match &agent.examined.compliance {
         _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => {
-            otelconfig::gaps::REPORT_ONLY
+            otelconfig::judge::gaps::REPORT_ONLY
         }
         Compliance::Lacks(Cause::Unassigned, _) => "no active family manages it",
         Compliance::Lacks(Cause::Pinned, _) => "it is pinned to a revision without the overlay",

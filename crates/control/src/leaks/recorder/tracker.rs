@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use fleet::protection::Protection;
 use fleet::usage::watch::{Position, Stretch, Timing, Watch};
-use otelconfig::gaps::Cause;
-use otelconfig::sensitive::gap::Gap;
+use otelconfig::add::sensitive::gap::Gap;
+use otelconfig::judge::gaps::Cause;
 use partition::Partition;
 use partition::ledger::Fatal;
 use proto::store::{GapSpan, LeakRecording, LeakRow, LeakRowKind, WatchPosition};

@@ -7,7 +7,7 @@ use fleet::governance::actor::Act;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, enlist};
 use fleet::reasons::Waiting;
-use otelconfig::exception::Exception;
+use otelconfig::judge::exception::Exception;
 use partition::control::Documents;
 use partition::desired_of;
 use partition::ledger::now_ms;

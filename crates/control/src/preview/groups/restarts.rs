@@ -4,10 +4,10 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use otelconfig::durability;
+use otelconfig::add::durability;
 use otelconfig::family::ability::Abilities;
-use otelconfig::host::{LocalConfig, cleared};
-use otelconfig::restart::on_host;
+use otelconfig::judge::restart::on_host;
+use otelconfig::read::host::{LocalConfig, cleared};
 use otelconfig::value::Value;
 use partition::client::agents::GetBody;
 use partition::control::{config_map, extras, files, masks};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::rollout::PlanSpec;
-use otelconfig::overlay::Overlay;
+use otelconfig::add::overlay::Overlay;
 use partition::control::Documents;
 use proto::api::{FamilyPreview, PreviewResponse};
 use proto::store::Revision;
@@ -62,8 +62,9 @@ fn effects(documents: &Documents, revisions: &Revisions, reach: &Reach) -> typed
         let changed = reach.families.get(family).map_or(0, |it| it.changed);
         if let (Some(stable), 1..) = (documents.stable_revision(family), changed) {
             let roles = stable.roles.iter().zip(&composed.roles);
-            let found =
-                roles.flat_map(|(old, new)| otelconfig::diff::effects(&merged(old), &merged(new)));
+            let found = roles.flat_map(|(old, new)| {
+                otelconfig::judge::diff::effects(&merged(old), &merged(new))
+            });
             all.add("", &Vec::from_iter(found), changed);
         }
     }

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::rollout::{PlanSpec, WaveSpec};
 use fleet::waves::Size;
-use otelconfig::components::Policy;
-use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::{Engines, Sensitive};
-use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::add::overlay::{Overlay, qualified};
+use otelconfig::add::sensitive::{Engines, Sensitive};
+use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::judge::components::Policy;
 use partition::client::Batch;
 use partition::control::{Documents, config_map, metrics_interval_ms, revision_settings};
 use partition::ledger::entry;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use manifest::checks::{by_row, told};
+use otelconfig::add::variables::Variables;
 use otelconfig::family::Role;
-use otelconfig::host::{Local, LocalConfig, other_pipelines};
-use otelconfig::validate::{self, Severity, validate};
+use otelconfig::judge::validate::{self, Severity, validate};
+use otelconfig::read::host::{Local, LocalConfig, other_pipelines};
 use otelconfig::value::Value;
-use otelconfig::variables::Variables;
 use primitives::digest::Digest;
 use primitives::selector::Selector;
 use proto::api::{Finding, FindingKind};
@@ -31,7 +31,8 @@ const GAPS_MAX: usize = 8;
 pub fn incomplete(cx: &Context, roles: &[Role], variables: Option<&Variables>) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     for role in roles {
-        let alone = (!role.addons.is_empty()).then(|| otelconfig::addon::with(&role.config, &[]));
+        let alone =
+            (!role.addons.is_empty()).then(|| otelconfig::add::addon::with(&role.config, &[]));
         let configs = [&role.config, &role.baseline]
             .into_iter()
             .chain(&alone)
@@ -192,7 +193,7 @@ fn on_host(
     config: (&Value, LocalConfig),
     effective: Option<Value>,
 ) -> Option<Local> {
-    Some(otelconfig::host::check(
+    Some(otelconfig::read::host::check(
         config,
         &delivered(cx, row)?,
         &effective?,

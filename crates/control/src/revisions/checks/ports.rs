@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use manifest::checks::{by_row, told};
-use otelconfig::addon::{self, Set};
+use otelconfig::add::addon::{self, Set};
+use otelconfig::add::variables::Variables;
 use otelconfig::family::Role;
-use otelconfig::host::{LocalConfig, PORTS_ATTRIBUTE};
-use otelconfig::validate;
+use otelconfig::judge::validate;
+use otelconfig::read::host::{LocalConfig, PORTS_ATTRIBUTE};
 use otelconfig::value::{Path, Value};
-use otelconfig::variables::Variables;
 use partition::Partition;
 use partition::client::Query;
 use primitives::digest::Digest;
@@ -39,7 +39,12 @@ pub fn closed_ports(cx: &Context, roles: &[Role], variables: Option<&Variables>)
         let found = by_row(&role.config, variables, |values| {
             let closed = |it: &Host| {
                 let config = (&it.next.with(values), LocalConfig::of(&role.config));
-                otelconfig::host::closed_ports(&it.ports, config, &it.delivered, &it.effective)
+                otelconfig::read::host::closed_ports(
+                    &it.ports,
+                    config,
+                    &it.delivered,
+                    &it.effective,
+                )
             };
             let ports: BTreeSet<u16> = hosts.iter().flat_map(closed).collect();
             ports.into_iter().map(error).collect()

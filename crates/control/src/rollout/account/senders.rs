@@ -8,7 +8,7 @@ use fleet::account::Lost;
 use fleet::evidence::Senders;
 use fleet::flows::address::split;
 use fleet::usage::account::Loss;
-use otelconfig::diff::listens_on;
+use otelconfig::judge::diff::listens_on;
 use partition::client::{Batch, Query, Subject};
 use partition::{Partition, Sender, TroubledRoute, merged_config};
 use proto::store;

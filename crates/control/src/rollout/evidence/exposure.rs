@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::offer::Reported;
 use fleet::protection::Compliance;
-use otelconfig::gaps::Cause;
-use otelconfig::overlay::qualified;
+use otelconfig::add::overlay::qualified;
+use otelconfig::judge::gaps::Cause;
 use partition::Partition;
 use proto::store::{self, Match};
 use proto::uid::Uid;

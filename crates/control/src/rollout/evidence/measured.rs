@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use fleet::evidence::leaks::Leaks;
 use fleet::evidence::{self, Agent, MEMBERS_MAX, Progress, Report, Senders};
 use fleet::rollout::{Check, Gate};
-use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
 use partition::client::Batch;
 use partition::client::rollouts::outline;
 use proto::store::SampledAgent;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX};
 use fleet::rollout::{Rollout, State};
 use fleet::usage::components::Signal;
-use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
 use partition::client::Batch;
 use partition::control::settings;
 use partition::ledger::now_ms;
@@ -118,7 +118,7 @@ impl SampleSettings {
             .get(&stored.parent)
             .map(|it| &it.value.family);
         let mut masking = documents.masking(&self.to).into_iter();
-        !masking.any(|(used, _)| Some(&otelconfig::overlay::qualified(&used.name)) == parent)
+        !masking.any(|(used, _)| Some(&otelconfig::add::overlay::qualified(&used.name)) == parent)
     }
 
     pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<GatedCounter> {

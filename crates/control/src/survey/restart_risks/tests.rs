@@ -1,7 +1,7 @@
-use otelconfig::durability::Durability;
-use otelconfig::merge::over;
-use otelconfig::restart::on_host;
-use otelconfig::telemetry::Telemetry;
+use otelconfig::add::durability::Durability;
+use otelconfig::add::telemetry::Telemetry;
+use otelconfig::judge::restart::on_host;
+use otelconfig::read::merge::over;
 
 use super::*;
 

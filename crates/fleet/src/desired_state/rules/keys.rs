@@ -10,7 +10,7 @@ use crate::desired_state::{
     key,
 };
 use crate::waves::group_of;
-use otelconfig::addon::Set;
+use otelconfig::add::addon::Set;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 

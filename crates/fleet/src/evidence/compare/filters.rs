@@ -1,6 +1,6 @@
 //! What each processor removes, and what goes missing without one.
 
-use otelconfig::drops::is_filter;
+use otelconfig::judge::drops::is_filter;
 
 use super::{CONFIRM_SECONDS, FALL_SECONDS, NOTABLE, Pair, WAIT_SECONDS_MAX, is_beyond_chance};
 use crate::evidence::{Difference, DifferenceKind, DifferenceResult, ITEMS_MIN};

@@ -1,6 +1,6 @@
 //! What each receiver accepts, and how many copies of it the config makes.
 
-use otelconfig::model::{Kind, is_same_type, type_of};
+use otelconfig::read::model::{Kind, is_same_type, type_of};
 
 use super::{
     FALL_SECONDS, Pair, SILENT_PAUSES, WAIT_SECONDS_MAX, is_beyond_chance, is_notable,

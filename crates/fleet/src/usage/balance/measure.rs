@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::drops::is_filter;
+use otelconfig::judge::drops::is_filter;
 
 use super::{
     Balance, Destination, Filter, JITTER_SECONDS, Remainder, SignalBalance, Source, Traffic,

@@ -4,9 +4,9 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use otelconfig::redact::redact_text;
-use otelconfig::sensitive::Finder;
-use otelconfig::variables::Mask;
+use otelconfig::add::sensitive::Finder;
+use otelconfig::add::variables::Mask;
+use otelconfig::read::redact::redact_text;
 
 const TEXT_BYTES_MAX: usize = 400;
 const CONSTANT_WORDS_MAX: usize = 16;

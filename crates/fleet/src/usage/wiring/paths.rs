@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::model::{Kind, Output, Pipeline, Trait};
-use otelconfig::sensitive::branch;
+use otelconfig::add::sensitive::branch;
+use otelconfig::read::model::{Kind, Output, Pipeline, Trait};
 use otelconfig::value::Value;
 
 use super::settings::{Documents, Settings, combine};

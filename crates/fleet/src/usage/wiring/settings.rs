@@ -1,8 +1,8 @@
 //! Reads one component's settings for what the balance needs of them.
 
-use otelconfig::model::{Config, Kind, type_of};
-use otelconfig::redact::is_marked;
-use otelconfig::search::AGENT_SPECIFIC;
+use otelconfig::read::model::{Config, Kind, type_of};
+use otelconfig::read::redact::is_marked;
+use otelconfig::read::search::AGENT_SPECIFIC;
 use otelconfig::value::{Segment, Value};
 use primitives::digest::Digest;
 

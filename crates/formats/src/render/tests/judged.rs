@@ -1,6 +1,6 @@
 //! How compliance and search judge a collector that runs a rendered config.
 
-use otelconfig::gaps::{Demand, OverlayVersion, Verdict};
+use otelconfig::judge::gaps::{Demand, OverlayVersion, Verdict};
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn reported(file: &str) -> Value {
                 .or_insert(Value::List(vec![]));
         }
     }
-    otelconfig::redact::redact(&config)
+    otelconfig::read::redact::redact(&config)
 }
 
 fn judge(demand: Demand, config: &Value) -> Verdict {

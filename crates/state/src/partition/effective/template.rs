@@ -6,8 +6,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use otelconfig::redact::ScalarRule;
-use otelconfig::sharing::{Scalar, names_the_host};
+use otelconfig::read::redact::ScalarRule;
+use otelconfig::read::sharing::{Scalar, names_the_host};
 use otelconfig::value::{Path, Segment, Value};
 use primitives::digest::Digest;
 

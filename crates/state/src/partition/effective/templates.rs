@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use otelconfig::sharing::Scalar;
+use otelconfig::read::sharing::Scalar;
 use otelconfig::value::Value;
 use primitives::digest::Digest;
 use proto::uid::Uid;

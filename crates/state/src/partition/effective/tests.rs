@@ -1,8 +1,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::consistency::content;
-use otelconfig::search::{AGENT_SPECIFIC, Topology};
+use otelconfig::judge::consistency::content;
+use otelconfig::read::search::{AGENT_SPECIFIC, Topology};
 use prost::Message;
 use proto::yaml::parse;
 

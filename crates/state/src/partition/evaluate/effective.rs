@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use memchr::memmem;
-use otelconfig::consistency::{Consistency, essentials};
+use otelconfig::judge::consistency::{Consistency, essentials};
 use otelconfig::value::Value;
 use proto::opamp::AgentConfigMap;
 use proto::store::{self, Match};
@@ -26,7 +26,7 @@ impl Evaluator<'_> {
             bodies.any(|body| memmem::find(body, own.as_bytes()).is_some())
         };
         let effective = || match &fingerprint.parsed {
-            Some(files) => Some(otelconfig::merge::merge(files).unwrap_or_default()),
+            Some(files) => Some(otelconfig::read::merge::merge(files).unwrap_or_default()),
             None => document(reported),
         };
         match fingerprint.digest {
@@ -54,7 +54,7 @@ fn compare(sent: &Delivered, effective: Option<Value>) -> Match {
 
 /// The merged document, unredacted. `None` if it is too large.
 pub(super) fn document(map: &AgentConfigMap) -> Option<Value> {
-    let entries = otelconfig::merge::in_effect(&map.config_map, |entry| entry.0);
+    let entries = otelconfig::read::merge::in_effect(&map.config_map, |entry| entry.0);
     let (mut reader, mut parsed) = (ReportReader::default(), BTreeMap::new());
     for (name, object) in entries {
         if let Ok(text) = std::str::from_utf8(&object.body)
@@ -64,5 +64,5 @@ pub(super) fn document(map: &AgentConfigMap) -> Option<Value> {
             parsed.insert(name.clone(), body);
         }
     }
-    Some(otelconfig::merge::merge(&parsed).unwrap_or_default())
+    Some(otelconfig::read::merge::merge(&parsed).unwrap_or_default())
 }

@@ -1,7 +1,7 @@
 //! Notices a managed collector that exports nothing. It is healthy and converged, so nothing else would show it.
 
-use otelconfig::model::Config;
-use otelconfig::restart::is_idle;
+use otelconfig::judge::restart::is_idle;
+use otelconfig::read::model::Config;
 use otelconfig::value::Value;
 use primitives::digest::Digest;
 use primitives::memo::Memo;

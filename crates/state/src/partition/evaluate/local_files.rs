@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason, RevisionNumber};
-use otelconfig::host::{Overlap, Removal};
+use otelconfig::read::host::{Overlap, Removal};
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use proto::store::{self, DeliveryState, RemovalCheck};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use otelconfig::host::outline;
-use otelconfig::sensitive::exits::{Exits, counters};
+use otelconfig::add::sensitive::exits::{Exits, counters};
+use otelconfig::read::host::outline;
 use otelconfig::value::Value;
 use primitives::digest::Digest;
 use primitives::memo::Memo;

@@ -9,8 +9,8 @@ mod startup;
 
 use fleet::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole};
 use fleet::offer::open_for_ms;
-use otelconfig::components::{Available, Used};
 use otelconfig::family::{ConfigFile, ConfigMap, delivery_hash};
+use otelconfig::judge::components::{Available, Used};
 use primitives::selector::Selector;
 use prost::Message;
 use proto::opamp::{self, RemoteConfigStatuses, any_value};

@@ -465,9 +465,9 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     };
     mirror.put(table::MEMBERS, &chunk(ID, 0), 1, &list.encode_to_vec());
     mirror.publish();
-    let needs = otelconfig::components::Used {
+    let needs = otelconfig::judge::components::Used {
         processors: ["redaction".to_owned()].into(),
-        ..otelconfig::components::Used::default()
+        ..otelconfig::judge::components::Used::default()
     };
     let role = fleet::desired_state::SnapshotRole {
         name: "agent".into(),
@@ -537,7 +537,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         verdicts.count()[&(0, 0)].0
     };
     assert_eq!(stands().of(Bucket::PendingPickup), 1, "it is not known");
-    let has = otelconfig::components::Available::from_report([("processors", "batch")]);
+    let has = otelconfig::judge::components::Available::from_report([("processors", "batch")]);
     index.tell(b"one", has);
     assert_eq!(stands().of(Bucket::Excluded), 1);
 }

@@ -2,7 +2,7 @@
 
 use formats::patch::{self, text};
 use formats::reporting::pod::Additions;
-use otelconfig::merge;
+use otelconfig::read::merge;
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 

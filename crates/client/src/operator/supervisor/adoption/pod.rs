@@ -4,8 +4,8 @@ use formats::patch;
 use formats::pod_logs::{SINCE_VARIABLE, START_AT_VARIABLE};
 use formats::render::image::base_name;
 use formats::reporting::pod::{Additions, attributes};
-use otelconfig::host::PORTS_ATTRIBUTE;
-use otelconfig::model::{Config, Kind, type_of};
+use otelconfig::read::host::PORTS_ATTRIBUTE;
+use otelconfig::read::model::{Config, Kind, type_of};
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 
@@ -290,7 +290,7 @@ fn check_local_file(config: &Value) -> Result<(), Failure> {
         )
         .hint("remove the report-only settings, or rename the extension to opamp/NAME if it reports to another server"));
     }
-    if !otelconfig::sensitive::masks::generated(config).is_empty() {
+    if !otelconfig::add::sensitive::masks::generated(config).is_empty() {
         return Err(Failure::usage(
             "the config has rendered overlays, which would conflict with a family's",
         )

@@ -4,7 +4,7 @@
 //! and the delivered one moves it back. Until then the startup probe fails, which also holds back the liveness probe.
 
 use formats::patch::text;
-use otelconfig::model::{Config, Kind, type_of};
+use otelconfig::read::model::{Config, Kind, type_of};
 use otelconfig::value::Value;
 use serde_json::{Map, Value as Json, json};
 

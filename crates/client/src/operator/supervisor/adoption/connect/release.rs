@@ -6,9 +6,9 @@ use formats::patch::{self, list, text};
 use formats::pod_logs::with_first_lines;
 use formats::render::workloads;
 use formats::yaml_file::YamlFile;
-use otelconfig::import::remove_reporting;
-use otelconfig::merge;
-use otelconfig::sensitive::masks;
+use otelconfig::add::sensitive::masks;
+use otelconfig::read::import::remove_reporting;
+use otelconfig::read::merge;
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 
@@ -212,7 +212,7 @@ impl Release {
     }
 
     pub fn listens_on(&self, port: u16) -> bool {
-        otelconfig::diff::listens_on(self.file.config(), port)
+        otelconfig::judge::diff::listens_on(self.file.config(), port)
     }
 
     /// A claim turns a Deployment into a StatefulSet of the same name.
