@@ -268,7 +268,7 @@ async fn what_ran_where_at_a_moment_is_told_from_recorded_transitions_with_its_p
     takes(&mut http, &mut agent, None).await;
     eventually(SOON, "the rollout to end", async || {
         let rollout = server.cli().json(&["rollout", "get", "edge"]);
-        holds(rollout.state_name() == "completed", &rollout.state_name())
+        holds(rollout.state_name() == "completed", rollout.state_name())
     })
     .await;
     tokio::time::sleep(Duration::from_millis(1_100)).await;

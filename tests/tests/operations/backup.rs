@@ -315,7 +315,7 @@ async fn a_backup_that_is_made_while_agents_are_changed_knows_everybody_it_has_s
         let restored = eventually(SOON, "the rollout to be halted", async || {
             let rollout = scene.api.try_rollout(&id).await;
             let rollout = rollout.map_err(|status| status.to_string())?;
-            holds(rollout.state_name() == "halted", &rollout.state_name()).map(|()| rollout)
+            holds(rollout.state_name() == "halted", rollout.state_name()).map(|()| rollout)
         })
         .await;
         assert_eq!(restored.cause, "Restored from a backup");
