@@ -17,7 +17,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228 fe1f2a65
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist smoke interop truth applications mutants polling newest-collector relay upgrade console console-unit console-e2e console-collectors examples processor kubernetes lint advisories simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist smoke interop truth applications mutants polling newest-collector relay upgrade console console-unit console-e2e console-smoke console-collectors examples processor kubernetes lint advisories simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -135,6 +135,10 @@ console-unit: ## lint, type-check and unit-test the web console
 console-e2e: test-server ## test the web console in Chromium
 	@scripts/setup console
 	@MUSTER_BIN="$(TEST_SERVER)" scripts/console e2e
+
+console-smoke: test-server ## only its tests of a rollout and of untrusted text
+	@scripts/setup console
+	@MUSTER_BIN="$(TEST_SERVER)" scripts/console smoke
 
 console-collectors: test-server ## test the console's pipeline and chart against real collectors and their backend
 	@scripts/setup console
