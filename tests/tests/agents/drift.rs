@@ -122,7 +122,7 @@ async fn a_preview_compares_with_what_runs_where_an_offer_has_no_answer() {
         let preview = server.cli().json(&["preview", "edge", "--plan", "swift"]);
         let group = preview["groups"][0].clone();
         let text = |key: &str| group[key].as_str().unwrap().to_owned();
-        (text("against"), text("diff"))
+        (text("against"), group["changes"].to_string())
     };
     start();
     takes(&mut http, &mut agent, None).await;

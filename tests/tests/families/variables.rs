@@ -25,15 +25,12 @@ async fn scene() -> Scene {
     scene
 }
 
-/// The values file is as Excel saves it in Germany.
+/// The values file is as Excel saves "CSV UTF-8" in Germany.
 fn store(scene: &Scene, a: &str, b: &str) {
-    let rows =
-        format!("Standort;host;Stadt\r\na;{a}.example.com;K?ln\r\nb;{b}.example.com;\r\n;;\r\n");
-    let bytes: Vec<u8> = rows
-        .bytes()
-        .map(|it| if it == b'?' { 0xf6 } else { it })
-        .collect();
-    std::fs::write(scene.server.write("sites.csv", ""), bytes).unwrap();
+    let rows = format!(
+        "\u{feff}Standort;host;Stadt\r\na;{a}.example.com;Köln\r\nb;{b}.example.com;\r\n;;\r\n"
+    );
+    scene.server.write("sites.csv", &rows);
     let spec = json!({
         "precedence": 1, "telemetry": false,
         "variables": {"by": "role", "valuesFile": "sites.csv"},

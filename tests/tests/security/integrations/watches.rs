@@ -42,7 +42,7 @@ async fn a_watch_that_is_cut_reconnects_and_prints_nothing_twice() {
         &[("MUSTER_TOKEN", &viewer(&admin, "ci"))],
         &["rollout", "watch", "logs", "-o", "json"],
     );
-    watch.prints("stdout", "awaiting approval");
+    watch.prints("stdout", "ROLLOUT_STATE_AWAITING_APPROVAL");
     // The second note shows that a new stream has sent the unchanged rollout again.
     eventually_blocking(SOON * 2, "two reconnections", || {
         let notes = watch.read("stderr").matches("retrying").count();
