@@ -47,9 +47,8 @@ impl Candidate {
     pub async fn new(collector: Collector) -> Self {
         let listed = validate::components(&collector.path).await;
         let (available, retiring) = read_components(&listed.unwrap_or_default());
-        let body = "no_such_section: {}".to_owned();
-        let content_type = "text/yaml".to_owned();
-        let wrong = [(String::new(), ConfigFile { body, content_type })].into();
+        let file = ConfigFile::yaml("no_such_section: {}".to_owned());
+        let wrong = [(String::new(), file)].into();
         Candidate {
             accepts_anything: validate(&collector.path, &wrong, &[]).await == Verdict::Sound,
             needs_pipeline: !validate::has_gate(&collector.path, NO_PIPELINES_GATE).await,

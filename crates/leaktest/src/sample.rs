@@ -23,15 +23,20 @@ use crate::session::{EXPORT_FAILED, Session, TIME_MAX};
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 
 /// Why there is no result. Each displays as a sentence.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, derive_more::Display)]
 pub enum SampleError {
     /// The input does not fit the config, or the collector cannot run the config.
+    #[display("{_0}")]
     Invalid(String),
     /// A processor returned this error.
+    #[display("A processor rejected the input: {_0}")]
     Rejected(String),
+    #[display("The output is larger than {} MiB; use a smaller sample", CAPTURE_BYTES_MAX.min(RESPONSE_BYTES_MAX) >> 20)]
     TooLarge,
+    #[display("The run took more than {} s", TIME_MAX.as_secs())]
     TimedOut,
     /// The run broke for a reason that says nothing about the config.
+    #[display("The collector did not finish the run: {_0}")]
     Broken(String),
 }
 
@@ -250,23 +255,5 @@ impl Delivery {
 impl From<io::Error> for SampleError {
     fn from(error: io::Error) -> Self {
         SampleError::Broken(error.to_string())
-    }
-}
-
-impl std::fmt::Display for SampleError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            SampleError::Invalid(sentence) => f.write_str(sentence),
-            SampleError::Rejected(error) => write!(f, "A processor rejected the input: {error}"),
-            SampleError::TooLarge => write!(
-                f,
-                "The output is larger than {} MiB; use a smaller sample",
-                CAPTURE_BYTES_MAX.min(RESPONSE_BYTES_MAX) >> 20
-            ),
-            SampleError::TimedOut => write!(f, "The run took more than {} s", TIME_MAX.as_secs()),
-            SampleError::Broken(cause) => {
-                write!(f, "The collector did not finish the run: {cause}")
-            }
-        }
     }
 }

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use itertools::Itertools;
 use otelconfig::family::ConfigMap;
 use otelconfig::read::redact::redact_text;
 use otelconfig::value::Value;
@@ -233,8 +234,7 @@ const PREFACE: &str = "decoding failed due to the following error(s): ";
 fn one_line(words: &str, dir: &Path) -> String {
     let words = words.replace(&format!("{}/", dir.display()), "");
     let words = redact_text(words.trim());
-    let words: Vec<&str> = words.split_whitespace().collect();
-    let words = words.join(" ").replace(PREFACE, "");
+    let words = words.split_whitespace().join(" ").replace(PREFACE, "");
     match words.len().checked_sub(QUOTE_BYTES_MAX) {
         None | Some(0) => words,
         Some(over) => format!("…{}", &words[words.ceil_char_boundary(over)..]),
@@ -251,11 +251,8 @@ fn same(one: &str, other: &str) -> bool {
     };
     let words = |text| {
         let words = str::split_whitespace(text).filter(|word| !is_time(word));
-        let mut words: Vec<&str> = words
-            .flat_map(|it| it.split(['[', ']', '(', ')', ',']))
-            .collect();
-        words.sort_unstable();
-        words
+        let words = words.flat_map(|it| it.split(['[', ']', '(', ')', ',']));
+        words.sorted_unstable().collect_vec()
     };
     words(one) == words(other)
 }

@@ -26,6 +26,13 @@ pub struct ConfigFile {
     pub content_type: String,
 }
 
+impl ConfigFile {
+    pub fn yaml(body: String) -> Self {
+        let content_type = "text/yaml".to_owned();
+        ConfigFile { body, content_type }
+    }
+}
+
 /// Part of a family: who, what, and after whom.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Role {
@@ -330,10 +337,7 @@ pub fn outlined_baseline(outline: &str) -> ConfigMap {
 }
 
 fn baseline_of(body: &str) -> ConfigMap {
-    let file = ConfigFile {
-        body: body.to_owned(),
-        content_type: "text/yaml".to_owned(),
-    };
+    let file = ConfigFile::yaml(body.to_owned());
     ConfigMap::from([("muster-baseline.yaml".to_owned(), file)])
 }
 

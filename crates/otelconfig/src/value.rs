@@ -10,8 +10,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use derive_more::From;
+use serde::{Deserialize, Serialize};
+
 pub use path::{Path, Segment};
 
+pub mod build;
 mod canonical;
 mod path;
 mod text;
@@ -20,22 +24,21 @@ mod text;
 pub type Map = BTreeMap<String, Value>;
 
 /// One node of a document.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize, From)]
 pub enum Value {
     #[default]
     Null,
     Bool(bool),
     Int(i64),
     Float(Float),
+    #[from(String, &str)]
     String(String),
     List(Vec<Value>),
     Map(Map),
 }
 
 /// A float with a total order (IEEE 754 `totalOrder`).
-#[derive(Debug, Clone, Copy, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Float(f64);
 
 // === impl Float ===
@@ -101,6 +104,15 @@ impl Value {
         *self == Self::Null
     }
 
+    /// Null, or a map or list without entries. An empty string is a value.
+    pub fn is_blank(&self) -> bool {
+        match self {
+            Self::Map(map) => map.is_empty(),
+            Self::List(list) => list.is_empty(),
+            other => other.is_null(),
+        }
+    }
+
     /// True for a list or a map.
     pub fn is_container(&self) -> bool {
         matches!(self, Self::List(_) | Self::Map(_))
@@ -124,6 +136,11 @@ impl Value {
             .try_fold(self, |node, key| node.as_map()?.get(*key))
     }
 
+    /// The items of the list at these keys, or none if no list is there.
+    pub fn list_at(&self, keys: &[&str]) -> &[Value] {
+        self.at(keys).and_then(Value::as_list).unwrap_or_default()
+    }
+
     /// The node at `path`, through maps and lists.
     pub fn get(&self, path: &Path) -> Option<&Value> {
         path.segments()
@@ -139,8 +156,11 @@ impl Value {
     }
 
     pub fn get_mut(&mut self, path: &Path) -> Option<&mut Value> {
-        path.segments()
-            .iter()
+        self.node_mut(path.segments())
+    }
+
+    pub(crate) fn node_mut(&mut self, path: &[Segment]) -> Option<&mut Value> {
+        path.iter()
             .try_fold(self, |node, segment| match (node, segment) {
                 (Value::Map(map), Segment::Key(key)) => map.get_mut(key),
                 (Value::List(items), Segment::Index(index)) => items.get_mut(*index),
@@ -193,18 +213,6 @@ impl Value {
     /// Only for bytes that [`Value::canonical_bytes`] made, since it does not limit their depth.
     pub fn from_canonical_bytes(mut bytes: &[u8]) -> Option<Value> {
         canonical::decode(&mut bytes)
-    }
-}
-
-impl From<&str> for Value {
-    fn from(text: &str) -> Self {
-        Self::String(text.to_owned())
-    }
-}
-
-impl From<String> for Value {
-    fn from(text: String) -> Self {
-        Self::String(text)
     }
 }
 

@@ -1,4 +1,8 @@
-//! Numbers as they are read in sentences.
+//! Numbers and lists as they are read in sentences.
+
+use std::fmt::Display;
+
+use itertools::Itertools;
 
 /// `9412` as `9,412`.
 pub fn thousands(number: u64) -> String {
@@ -20,6 +24,16 @@ pub fn plural(number: u64, noun: &str) -> String {
         thousands(number),
         if number == 1 { "" } else { "s" }
     )
+}
+
+/// At most `max` items, and the number of the others: `a, b and 3 more`.
+pub fn first_few(items: impl IntoIterator<Item: Display>, max: usize) -> String {
+    let mut items = items.into_iter().fuse();
+    let named = items.by_ref().take(max).join(", ");
+    match items.count() {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
 }
 
 /// Shows tiny rates as `<0.1`, so that a small loss of data does not look like none.

@@ -1,7 +1,5 @@
 //! A description of records, as in the `receives` and `neverReceives` of a case.
 
-use std::fmt;
-
 use otelconfig::judge::leak_test::Signal::{self, Logs, Metrics, Traces};
 use otelconfig::value::{Map, Value};
 use serde_json::Value as Json;
@@ -29,7 +27,8 @@ const KEYS: [(&str, &[Signal]); 15] = [
 ];
 
 /// Matches a record that has all its fields.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, derive_more::Display)]
+#[display("{}", Value::Map(_0.clone()))]
 pub struct Pattern(Map);
 
 /// How `contains` searches. Each kind of expectation uses the way that makes it harder to pass.
@@ -95,12 +94,6 @@ impl Pattern {
             _ => record.field(key).is_some_and(|it| is_like(it, expected)),
         };
         self.can_match(record.signal) && self.0.iter().all(has)
-    }
-}
-
-impl fmt::Display for Pattern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Value::Map(self.0.clone()).fmt(f)
     }
 }
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use otelconfig::read::model::{Kind, is_same_type, type_of};
+use otelconfig::value::build::map;
 use otelconfig::value::{Map, Value};
 
 use super::Lines;
 use crate::references;
-use crate::rig::render::map;
 
 /// Operators that name no file or address. They are listed so that one which a later release adds does not run unchecked.
 const OPERATORS: &str = "add assign_keys container copy csv_parser filter flatten json_array_parser json_parser \
@@ -58,10 +58,7 @@ impl Reader {
     pub fn of(id: &str, written: Option<&Value>, lines: &Lines) -> Result<Reader, String> {
         let written = references::remove(written.unwrap_or(&Value::Null), &mut false);
         let is = |name: &str| is_same_type(Kind::Receiver, name, type_of(id));
-        let listed = written
-            .at(&["operators"])
-            .and_then(Value::as_list)
-            .unwrap_or_default();
+        let listed = written.list_at(&["operators"]);
 
         let mut reader = Reader {
             id: id.to_owned(),

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use otelconfig::judge::leak_test::Signal;
+use otelconfig::value::build::map;
 use otelconfig::value::{Map, Value};
 
 use super::Lines;
@@ -15,7 +16,7 @@ use super::reader::Reader;
 use crate::collector::Collector;
 use crate::loopback::Sink;
 use crate::otlp;
-use crate::rig::render::{exporter, map, service};
+use crate::rig::render::{exporter, service};
 use crate::sample::{self, SampleError};
 
 const POLL: Duration = Duration::from_millis(25);

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use itertools::Itertools;
 use otelconfig::judge::leak_test::Signal;
 use serde_json::{Map, Value};
 
@@ -107,11 +108,8 @@ impl Record {
         fields.sort_by_key(|(key, _)| {
             !matches!(key.as_str(), "name" | "body" | "severityText" | "value")
         });
-        let fields: Vec<_> = fields
-            .iter()
-            .map(|(key, value)| format!("{key:?}:{value}"))
-            .collect();
-        format!("{{{}}}", fields.join(","))
+        let fields = fields.iter().map(|(key, value)| format!("{key:?}:{value}"));
+        format!("{{{}}}", fields.format(","))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use otelconfig::value::build::map;
 use otelconfig::value::{Map, Value};
 
 use super::{Ends, Entry, Rig};
@@ -82,10 +83,6 @@ pub(crate) fn exporter(endpoint: String) -> Value {
         ("sending_queue", off()),
         ("retry_on_failure", off()),
     ])
-}
-
-pub(crate) fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {
-    Value::Map(entries.map(|(key, value)| (key.to_owned(), value)).into())
 }
 
 fn list(ids: impl Iterator<Item = String>) -> Value {

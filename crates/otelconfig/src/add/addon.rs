@@ -12,6 +12,7 @@ pub use hash::Hashes;
 use std::collections::BTreeMap;
 
 use primitives::selector::{Facts, Selector};
+use serde::{Deserialize, Serialize};
 
 /// For one role.
 pub const ADDONS_MAX: usize = 32;
@@ -19,7 +20,7 @@ pub const ADDONS_MAX: usize = 32;
 /// Begins the name of each file of an add-on. It sorts after ordinary names.
 pub const PREFIX: &str = "~muster-addon.";
 
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addon {
     pub name: String,
     /// Chooses among the role's agents.
@@ -41,18 +42,7 @@ pub enum File {
 }
 
 /// Some of a role's add-ons, by their positions in order of name.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Set(u32);
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use crate::value::build::{map, nested};
 use crate::value::{Map, Value};
 use primitives::selector::Version;
 
@@ -337,16 +338,6 @@ fn with_header_list(mut reader: Value) -> Value {
 
 fn header(name: &str, value: Value) -> Value {
     map([("name", name.into()), ("value", value)])
-}
-
-fn map<const N: usize>(fields: [(&str, Value); N]) -> Value {
-    Value::Map(Map::from(
-        fields.map(|(key, value)| (key.to_owned(), value)),
-    ))
-}
-
-fn nested(keys: &[&str], value: Value) -> Value {
-    keys.iter().rfold(value, |inner, key| map([(*key, inner)]))
 }
 
 impl fmt::Display for Silence {

@@ -8,6 +8,8 @@ mod secrets;
 
 use std::collections::BTreeMap;
 
+use primitives::wording::first_few;
+
 pub use mask::Mask;
 pub use references::{BadReference, Reference, is_name, may_refer, references, substitute};
 pub use secrets::Secrets;
@@ -67,12 +69,7 @@ pub fn row_name(key: &str) -> String {
 
 /// Names the first three rows and counts the others.
 pub fn row_names(keys: &[&str]) -> String {
-    let (named, others) = keys.split_at(keys.len().min(3));
-    let named: Vec<String> = named.iter().map(|key| row_name(key)).collect();
-    match others.len() {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
+    first_few(keys.iter().map(|key| row_name(key)), 3)
 }
 
 #[cfg(test)]

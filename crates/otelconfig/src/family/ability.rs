@@ -7,20 +7,10 @@ use std::collections::BTreeMap;
 use std::ops::{BitAnd, BitOr};
 
 use super::ConfigMap;
+use serde::{Deserialize, Serialize};
 
 /// A set of abilities. Its bits are a stored format, and a set sorts after each of its subsets.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Abilities(u32);
 

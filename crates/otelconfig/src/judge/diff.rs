@@ -160,7 +160,7 @@ impl Change {
         if let (Kind::Added | Kind::Removed, Some((Segment::Key(key), parent))) =
             (self.kind, self.path.segments().split_last())
         {
-            let Value::Map(map) = node(document, parent)? else {
+            let Value::Map(map) = document.node_mut(parent)? else {
                 return None;
             };
             let before = match &self.after {
@@ -169,7 +169,7 @@ impl Change {
             };
             return (before == self.before).then_some(());
         }
-        let node = node(document, self.path.segments())?;
+        let node = document.node_mut(self.path.segments())?;
         if self.kind == Kind::NotComparable {
             return Some(());
         }
@@ -188,15 +188,6 @@ impl fmt::Display for Change {
             _ => write!(f, "- {path}"),
         }
     }
-}
-
-fn node<'a>(document: &'a mut Value, path: &[Segment]) -> Option<&'a mut Value> {
-    path.iter()
-        .try_fold(document, |node, segment| match (segment, node) {
-            (Segment::Key(key), Value::Map(map)) => map.get_mut(key),
-            (Segment::Index(index), Value::List(list)) => list.get_mut(*index),
-            _ => None,
-        })
 }
 
 fn compare(before: &Value, after: &Value, path: Path, changes: &mut Vec<Change>) {

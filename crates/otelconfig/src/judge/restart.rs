@@ -22,7 +22,8 @@ const ID_BYTES_MAX: usize = 128;
 /// Where `file_storage` writes on Linux if it is given no directory.
 const DEFAULT_DIRECTORY: &str = "/var/lib/otelcol/file_storage";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum RiskKind {
     /// A receiver has no position to continue from, and starts at the end.
     Skips,
@@ -30,10 +31,12 @@ pub enum RiskKind {
     Repeats,
     Stateful,
     /// No exporter reads a persistent queue any more.
+    #[strum(serialize = "abandoned queue")]
     AbandonedQueue,
     /// The config has durability, which does not keep what this component holds when it stops.
     Unprotected,
     /// Under durability, this component still drops records in an outage, with or without a restart.
+    #[strum(serialize = "unprotected")]
     Drops,
     /// Under durability, this exporter's full queue holds up another exporter.
     Coupled,
@@ -44,15 +47,7 @@ pub enum RiskKind {
 impl RiskKind {
     /// The API and certificates use these names.
     pub fn name(self) -> &'static str {
-        match self {
-            RiskKind::Skips => "skips",
-            RiskKind::Repeats => "repeats",
-            RiskKind::Stateful => "stateful",
-            RiskKind::AbandonedQueue => "abandoned queue",
-            RiskKind::Unprotected | RiskKind::Drops => "unprotected",
-            RiskKind::Coupled => "coupled",
-            RiskKind::Unenriched => "unenriched",
-        }
+        self.into()
     }
 
     /// Whether it is only advice about the new config, because the restart itself skips and repeats no record for it.

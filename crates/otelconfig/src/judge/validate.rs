@@ -12,7 +12,6 @@ use crate::read::model::{Kind, type_of};
 use crate::read::spelling::has_reference;
 use crate::value::{Map, Path, Value};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 pub use file::{check_file, check_nested_keys};
 pub use policy::{Policy, Rule, check_policies};
@@ -24,7 +23,8 @@ mod pipelines;
 mod policy;
 mod resources;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Severity {
     /// The collector would not start, or would be cut off.
     Error,
@@ -33,7 +33,8 @@ pub enum Severity {
 }
 
 /// One thing that is wrong. The message names the object and the way out.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{severity}: {message}")]
 pub struct Finding {
     pub severity: Severity,
     pub path: Path,
@@ -83,17 +84,6 @@ pub fn is_valid(findings: &[Finding]) -> bool {
     findings
         .iter()
         .all(|finding| finding.severity != Severity::Error)
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let severity = if self.severity == Severity::Error {
-            "error"
-        } else {
-            "warning"
-        };
-        write!(f, "{severity}: {}", self.message)
-    }
 }
 
 /// The findings so far, and what the sections define.

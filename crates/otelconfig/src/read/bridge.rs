@@ -3,9 +3,9 @@
 //! A bridge deletes every managed resource that a config map lacks. [`Managed::obstacle`] keeps such a map from being sent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use crate::value::{Path, Value};
+use primitives::wording::first_few;
 
 /// The `service.name` of a bridge in operator mode.
 pub const SERVICE: &str = "io.opentelemetry.operator-opamp-bridge";
@@ -46,13 +46,28 @@ pub enum Sender {
 }
 
 /// Why a config map is not sent to an agent that is no collector.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Obstacle {
     /// The agent is an application: see `fleet::sdk`.
+    #[display("it is an application with an OpenTelemetry SDK, not a collector")]
     Sdk,
+    #[display(
+        "it is an opamp-bridge, and the config is not a set of OpenTelemetryCollector resources"
+    )]
     NotResources,
+    #[display(
+        "the bridge has not listed its collectors: it needs the ReportsHealth capability, good health and at most 256 collectors"
+    )]
     Unlisted,
+    #[display(
+        "the bridge would delete {}, which this family did not create: add each to the role's config and baseline, or label it \
+         `{REPORTING_LABEL}: \"true\"`",
+        first_few(_0, NAMED_MAX)
+    )]
     WouldDelete(Vec<String>),
+    #[display(
+        "a bridge before 0.163 would delete {_0}, whatever its labels: delete it or label it as reporting, then restart or upgrade the bridge"
+    )]
     OldBridgeWouldDelete(String),
 }
 
@@ -137,37 +152,6 @@ impl Managed {
             .cloned()
             .collect();
         (!missing.is_empty()).then_some(Obstacle::WouldDelete(missing))
-    }
-}
-
-impl fmt::Display for Obstacle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Obstacle::Sdk => {
-                f.write_str("it is an application with an OpenTelemetry SDK, not a collector")
-            }
-            Obstacle::NotResources => f.write_str(
-                "it is an opamp-bridge, and the config is not a set of OpenTelemetryCollector resources",
-            ),
-            Obstacle::Unlisted => f.write_str(
-                "the bridge has not listed its collectors: it needs the ReportsHealth capability, good health and at most 256 collectors",
-            ),
-            Obstacle::OldBridgeWouldDelete(key) => write!(
-                f,
-                "a bridge before 0.163 would delete {key}, whatever its labels: delete it or label it as reporting, then restart or upgrade the bridge"
-            ),
-            Obstacle::WouldDelete(keys) => {
-                let mut named = keys[..keys.len().min(NAMED_MAX)].join(", ");
-                if keys.len() > NAMED_MAX {
-                    named += &format!(" and {} more", keys.len() - NAMED_MAX);
-                }
-                write!(
-                    f,
-                    "the bridge would delete {named}, which this family did not create: add each to the role's config and baseline, or label it \
-                     `{REPORTING_LABEL}: \"true\"`"
-                )
-            }
-        }
     }
 }
 

@@ -57,7 +57,7 @@ pub fn import(agent: &Source<'_>, peers: &[Source<'_>], delivered: &Value) -> Im
         if let Value::Map(delivered) = redact(delivered) {
             overlay(sections, delivered);
         }
-        sections.retain(|_, section| !is_empty(section));
+        sections.retain(|_, section| !section.is_blank());
     }
     warnings.extend(hosts::warnings(&config));
     let (variables, of_secrets) = secrets::replace(&mut config);
@@ -132,12 +132,6 @@ fn child<'a>(parent: &'a mut Map, key: &str) -> Option<&'a mut Map> {
     parent.get_mut(key).and_then(map)
 }
 
-fn is_empty(value: &Value) -> bool {
-    value.is_null()
-        || value.as_map().is_some_and(Map::is_empty)
-        || value.as_list().is_some_and(<[Value]>::is_empty)
-}
-
 /// Drops unset settings, and escapes `$` so that it is not resolved a second time.
 fn encode(value: &mut Value) {
     match value {
@@ -163,7 +157,7 @@ fn encode(value: &mut Value) {
                 }
                 // An empty map can turn a feature on. A sizer is printed as one, whatever its value.
                 Value::Map(_) => key != "sizer",
-                other => !is_empty(other),
+                other => !other.is_blank(),
             });
             settings.values_mut().for_each(encode);
         }
@@ -207,11 +201,11 @@ fn remove_supervisor_keys(config: &mut Map, attributes: &[&str]) {
             if let Some(Value::List(list)) = resource.get_mut("attributes") {
                 list.retain(|item| !item.at(&["name"]).and_then(Value::as_str).is_some_and(own));
             }
-            resource.retain(|key, value| !own(key) && key != "schema_url" && !is_empty(value));
+            resource.retain(|key, value| !own(key) && key != "schema_url" && !value.is_blank());
         }
-        telemetry.retain(|_, value| !is_empty(value));
+        telemetry.retain(|_, value| !value.is_blank());
     }
-    service.retain(|_, value| !is_empty(value));
+    service.retain(|_, value| !value.is_blank());
 }
 
 #[cfg(test)]

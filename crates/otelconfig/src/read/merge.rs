@@ -11,6 +11,7 @@
 //! - `service.extensions` is the union, the earlier ones first, so that no body can drop one;
 //! - an empty body is an empty map; any other body that is no map makes the supervisor refuse the whole config.
 
+use crate::value::build::nested;
 use crate::value::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,8 +100,7 @@ fn expand_within(map: &Map, levels: usize) -> Map {
 }
 
 fn insert_at(map: &mut Map, keys: &[&str], value: Value) {
-    let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
-    insert(map, keys[0].to_owned(), keys[1..].iter().rfold(value, nest));
+    insert(map, keys[0].to_owned(), nested(&keys[1..], value));
 }
 
 fn insert(map: &mut Map, key: String, value: Value) {

@@ -1,6 +1,7 @@
 //! Why a selector matches an agent or not, for people.
 
 use super::term::Shown;
+use itertools::Itertools;
 use std::fmt;
 
 /// The answer of [`super::Selector::explain`].
@@ -50,15 +51,8 @@ impl fmt::Display for Explanation {
         if self.reasons.is_empty() {
             return f.write_str("`*` matches every agent");
         }
-        for (at, reason) in self
-            .reasons
-            .iter()
-            .filter(|reason| reason.holds == matched)
-            .enumerate()
-        {
-            write!(f, "{}{reason}", if at == 0 { "" } else { "; " })?;
-        }
-        Ok(())
+        let deciding = self.reasons.iter().filter(|it| it.holds == matched);
+        write!(f, "{}", deciding.format("; "))
     }
 }
 

@@ -30,6 +30,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use itertools::Itertools;
+use serde::{Deserialize, Serialize};
+
 pub use error::Error;
 pub use explain::{Explanation, Reason};
 pub use pattern::Pattern;
@@ -62,9 +65,7 @@ pub trait Facts {
 }
 
 /// A parsed selector; no terms means `*`, every agent. Terms are kept in the order in which they were written.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Selector {
     terms: Vec<Term>,
 }
@@ -168,10 +169,7 @@ impl fmt::Display for Selector {
         if self.is_all() {
             return f.write_str("*");
         }
-        for (at, term) in self.terms.iter().enumerate() {
-            write!(f, "{}{term}", if at == 0 { "" } else { ", " })?;
-        }
-        Ok(())
+        write!(f, "{}", self.terms.iter().format(", "))
     }
 }
 

@@ -2,40 +2,39 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::term::{Quoted, Shown};
+use derive_more::Display;
+use serde::{Deserialize, Serialize};
 
 /// Memory limit of one compiled pattern. Never lower it: stored selectors must keep compiling.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 
 /// A compiled pattern. Two patterns are equal if they were written the same way.
-#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(try_from = "Source", into = "Source")]
 pub struct Pattern {
     source: Source,
     compiled: Arc<Regex>,
 }
 
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 enum Source {
     Regex(String),
     AnyOf(BTreeSet<Operand>),
 }
 
 /// A value after `=`, `!=`, `in` or `notin`.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 pub(super) enum Operand {
+    #[display("{}", Shown(_0))]
     Literal(String),
     /// Unquoted, with `*` or `?` in it.
+    #[display("{_0}")]
     Glob(String),
 }
 
@@ -153,15 +152,6 @@ impl Operand {
             Operand::Glob(glob) => regex::escape(glob)
                 .replace(r"\*", ".*")
                 .replace(r"\?", "(?u:.)"),
-        }
-    }
-}
-
-impl fmt::Display for Operand {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Operand::Literal(text) => Shown(text).fmt(f),
-            Operand::Glob(glob) => f.write_str(glob),
         }
     }
 }

@@ -2,15 +2,15 @@
 
 use super::explain::Reason;
 use super::{Facts, Pattern, Version};
+use derive_more::Display;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// Before a key: the term ignores what the agent reports.
 pub(super) const LABEL_PREFIX: &str = "label:";
 
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Term {
     pub(super) key: String,
     pub(super) labels_only: bool,
@@ -18,9 +18,7 @@ pub struct Term {
 }
 
 /// What a term asks of the value. The `Not…` tests hold for an agent without the key.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Test {
     Exists,
     Missing,
@@ -39,12 +37,16 @@ pub enum Test {
 
 /// How a version has to stand to the one in the term.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
 )]
 pub enum Order {
+    #[display("<")]
     Less,
+    #[display("<=")]
     LessOrEqual,
+    #[display(">")]
     Greater,
+    #[display(">=")]
     GreaterOrEqual,
 }
 
@@ -157,15 +159,6 @@ impl Order {
             Self::GreaterOrEqual => version >= bound,
         }
     }
-
-    const fn sign(self) -> &'static str {
-        match self {
-            Self::Less => "<",
-            Self::LessOrEqual => "<=",
-            Self::Greater => ">",
-            Self::GreaterOrEqual => ">=",
-        }
-    }
 }
 
 impl fmt::Display for Term {
@@ -178,7 +171,7 @@ impl fmt::Display for Term {
             Test::NotEqual(value) => write!(f, "{key} != {}", Shown(value)),
             Test::In(values) => write_set(f, key, "in", values),
             Test::NotIn(values) => write_set(f, key, "notin", values),
-            Test::Version(order, bound) => write!(f, "{key} {} {bound}", order.sign()),
+            Test::Version(order, bound) => write!(f, "{key} {order} {bound}"),
             Test::Matches(pattern) => write!(f, "{key} {}", pattern.text(false)),
             Test::NotMatches(pattern) => write!(f, "{key} {}", pattern.text(true)),
             Test::Unreadable(text) => f.write_str(text),

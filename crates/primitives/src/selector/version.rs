@@ -7,6 +7,8 @@
 use std::cmp::Ordering;
 use std::fmt;
 
+use itertools::Itertools;
+
 /// Segments shown at least, as in `0.150.0`.
 const SEGMENTS_SHOWN: usize = 3;
 
@@ -98,14 +100,8 @@ impl PartialOrd for Version {
 impl fmt::Display for Version {
     /// At least three segments: `0.150` is shown as `0.150.0`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for at in 0..self.segments.len().max(SEGMENTS_SHOWN) {
-            write!(
-                f,
-                "{}{}",
-                if at == 0 { "" } else { "." },
-                self.segments.get(at).unwrap_or(&0)
-            )?;
-        }
+        let segments = self.segments.iter().pad_using(SEGMENTS_SHOWN, |_| &0);
+        write!(f, "{}", segments.format("."))?;
         self.pre.iter().try_for_each(|pre| write!(f, "-{pre}"))
     }
 }

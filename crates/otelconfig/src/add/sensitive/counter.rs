@@ -11,6 +11,7 @@ use super::Sensitive;
 use super::branch::{self, Id, UNREADABLE};
 use super::statements::{self, MATCHES};
 use crate::read::model::{NOP, write};
+use crate::value::build::map;
 use crate::value::{Map, Value};
 
 /// Each signal with its setting in the `filter` processor, and the OTTL context of its records.
@@ -109,8 +110,4 @@ fn filter_settings(drops: impl Fn(&'static str) -> (&'static str, String)) -> Va
     let mut settings = Map::from(SIGNALS.map(setting));
     settings.insert("error_mode".to_owned(), "silent".into());
     Value::Map(settings)
-}
-
-pub(super) fn map<const N: usize>(fields: [(&str, Value); N]) -> Value {
-    Value::Map(fields.map(|(key, value)| (key.to_owned(), value)).into())
 }

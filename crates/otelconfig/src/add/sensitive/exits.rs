@@ -7,6 +7,7 @@ use crate::judge::gaps::Verdict;
 use crate::read::model::{Config, Kind};
 use crate::read::search::Topology;
 use crate::value::Value;
+use serde::{Deserialize, Serialize};
 
 /// Of each list. An agent's record stores both.
 const NAMES_MAX: usize = 32;
@@ -15,18 +16,7 @@ const NAME_BYTES_MAX: usize = 128;
 pub const LOG_LEVEL: [&str; 4] = ["service", "telemetry", "logs", "level"];
 
 /// It follows the same paths as config search and the map of flows.
-#[derive(
-    Clone,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Exits {
     /// The IDs of the pipelines that export.
     pub pipelines: Vec<String>,

@@ -127,12 +127,7 @@ fn of_native_engine(settings: &Value) -> Vec<&str> {
     {
         return vec![];
     }
-    let list = |key| {
-        settings
-            .at(&[key])
-            .and_then(Value::as_list)
-            .unwrap_or_default()
-    };
+    let list = |key| settings.list_at(&[key]);
     let custom = list("custom_patterns")
         .iter()
         .filter_map(|it| it.at(&["name"]));

@@ -4,10 +4,10 @@
 //! version is left out, which makes a collector report its own, and a later pattern comes with a regex for builds that lack it.
 
 use super::branch::{self, NATIVE};
-use super::counter::map;
 use super::{Sensitive, escape_references};
 use crate::judge::leak_test::Signal;
 use crate::read::model::{NOP, write};
+use crate::value::build::map;
 use crate::value::{Map, Value};
 
 pub(super) const IP: &str = "ip";

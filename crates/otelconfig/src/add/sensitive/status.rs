@@ -1,9 +1,13 @@
 //! What the counts of one agent show.
 
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
+
 /// From worst to best.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
 )]
+#[strum(serialize_all = "lowercase")]
 pub enum Status {
     /// Its collector has exported a match that should have been masked.
     Leaking,
@@ -89,17 +93,7 @@ impl Status {
 
     /// Certificates and metrics carry these names, so they must not change.
     pub fn name(self) -> &'static str {
-        match self {
-            Status::Leaking => "leaking",
-            Status::Leaked => "leaked",
-            Status::Matched => "matched",
-            Status::Uncounted => "uncounted",
-            Status::Blind => "blind",
-            Status::Waiting => "waiting",
-            Status::Idle => "idle",
-            Status::Excepted => "excepted",
-            Status::Clean => "clean",
-        }
+        self.into()
     }
 }
 

@@ -25,17 +25,22 @@ pub struct Layer {
 }
 
 /// Where a key of the effective config comes from.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub enum Origin {
     /// What was delivered.
+    #[display("what was delivered")]
     Delivered,
     /// The supervisor adds it to every config.
+    #[display("the supervisor")]
     Supervisor,
     /// A component shows settings that it was not given: its defaults.
+    #[display("the component's defaults")]
     Default,
     /// A config that is known.
+    #[display("{_0}")]
     Layer(String),
     /// Nobody knows: edited by hand, or a local file.
+    #[display("an unknown origin")]
     Unknown,
 }
 
@@ -93,7 +98,7 @@ fn compare(delivered: &Value, effective: &Value, layers: &[Layer], skips_equal: 
         confirmed: false,
     };
     // A Supervisor reports an empty config until it has composed one.
-    if !is_empty(effective) {
+    if !effective.is_blank() {
         compare.node(Some(delivered), Some(effective), &Path::root());
     }
     compare.found.sort();
@@ -144,7 +149,9 @@ impl Compare<'_> {
                     there,
                 );
             }
-            (Some(sent), Some(there)) if is_empty(sent) && is_empty(there) => self.confirmed = true,
+            (Some(sent), Some(there)) if sent.is_blank() && there.is_blank() => {
+                self.confirmed = true
+            }
             (Some(Value::Null), Some(there)) => self.unset(there, path),
             (Some(Value::Map(sent)), Some(Value::Map(there))) => {
                 self.confirmed |= is_entry(path);
@@ -164,7 +171,7 @@ impl Compare<'_> {
                     true => Sort::NotComparable,
                     false => Sort::Missing,
                 };
-                if !is_empty(sent) || is_entry(path) {
+                if !sent.is_blank() || is_entry(path) {
                     self.push(path, sort, Origin::Delivered, Some(sent), None);
                 }
             }
@@ -287,7 +294,7 @@ impl Compare<'_> {
             self.extensions(&[], list, path);
             return;
         }
-        if is_empty(there) && !is_entry(path) {
+        if there.is_blank() && !is_entry(path) {
             return;
         }
         let origin = match within_component(path) {
@@ -376,15 +383,6 @@ fn keys(path: &Path) -> Vec<&str> {
     segments.iter().map(key).collect()
 }
 
-fn is_empty(value: &Value) -> bool {
-    match value {
-        Value::Null => true,
-        Value::Map(map) => map.is_empty(),
-        Value::List(list) => list.is_empty(),
-        _ => false,
-    }
-}
-
 // === impl Content ===
 
 impl Content {
@@ -469,18 +467,6 @@ impl fmt::Display for Difference {
             }
             (Sort::Extra, ..) => write!(f, "{path} was not delivered, from {origin}"),
             _ => write!(f, "{path} was delivered and is missing"),
-        }
-    }
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Origin::Delivered => f.write_str("what was delivered"),
-            Origin::Supervisor => f.write_str("the supervisor"),
-            Origin::Default => f.write_str("the component's defaults"),
-            Origin::Layer(name) => f.write_str(name),
-            Origin::Unknown => f.write_str("an unknown origin"),
         }
     }
 }

@@ -59,12 +59,7 @@ pub(super) fn losses(config: &Value, components: &Value, id: &str) -> Vec<Loss> 
 
 /// A collector reports bare statements as a group.
 fn steps<'v>(settings: &'v Value, signal: &str) -> Vec<Step<'v>> {
-    let list = |group: &'v Value, key| {
-        group
-            .at(&[key])
-            .and_then(Value::as_list)
-            .unwrap_or_default()
-    };
+    let list = |group: &'v Value, key| group.list_at(&[key]);
     let of_entry = |entry: &'v Value| {
         let statements = match entry {
             Value::Map(_) => list(entry, "statements"),

@@ -71,10 +71,7 @@ pub(super) fn missing_setting<'v>(wanted: &'v Value, found: &Value) -> Option<&'
 }
 
 pub(super) fn is_empty(value: &Value) -> bool {
-    match value {
-        Value::Map(map) => map.is_empty(),
-        Value::List(list) => list.is_empty(),
-        Value::String(text) => text.is_empty(),
-        other => matches!(other, Value::Null | Value::Bool(false) | Value::Int(0)),
-    }
+    value.is_blank()
+        || value.as_str() == Some("")
+        || matches!(value, Value::Bool(false) | Value::Int(0))
 }

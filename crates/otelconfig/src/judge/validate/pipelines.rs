@@ -3,6 +3,7 @@
 use super::{Check, check_id, is_reference};
 use crate::read::model::{Kind, PIPELINES, SIGNALS, type_of};
 use crate::value::{Map, Path, Value};
+use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In which pipelines a connector stands, on which side.
@@ -153,9 +154,7 @@ impl Check {
     fn connectors(&mut self, sides: &BTreeMap<String, Sides>) {
         for (id, Sides { exports, receives }) in sides {
             let path = Path::of(["connectors", id.as_str()]);
-            let names = |pipelines: &BTreeSet<String>| {
-                pipelines.iter().cloned().collect::<Vec<_>>().join(", ")
-            };
+            let names = |pipelines: &BTreeSet<String>| pipelines.iter().join(", ");
             if receives.is_empty() && !self.unknown_uses {
                 let message = format!(
                     "connectors.{id} is an exporter of {}, but a receiver of no pipeline: add it to the receivers of one",

@@ -8,6 +8,7 @@ use super::{LocalConfig, Overlap};
 use crate::read::model::{Config, EXTENSIONS, Ids, Kind};
 use crate::read::redact::redact_path;
 use crate::value::{Path, Segment, Value};
+use primitives::wording::first_few;
 
 /// A sentence names this many, and counts the others.
 const NAMED_MAX: usize = 3;
@@ -202,11 +203,7 @@ impl Removal {
         all: impl IntoIterator<Item = &'a Removal>,
     ) -> Option<(String, &'static str)> {
         let all = Vec::from_iter(all);
-        let (named, others) = all.split_at(all.len().min(NAMED_MAX));
-        let mut names = Vec::from_iter(named.iter().map(ToString::to_string)).join(", ");
-        if !others.is_empty() {
-            names += &format!(" and {} more", others.len());
-        }
+        let names = first_few(&all, NAMED_MAX);
         let remedy = match all.iter().filter(|it| it.is_of_extension()).count() {
             0 => "set `localConfig: replace` on the role, or edit that file",
             count if count == all.len() => {

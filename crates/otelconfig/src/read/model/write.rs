@@ -1,6 +1,7 @@
 //! Writes settings and pipelines.
 
 use super::{Kind, PIPELINES};
+use crate::value::build::{map, nested};
 use crate::value::{Map, Value};
 
 /// Settings to merge over a config.
@@ -29,8 +30,7 @@ impl<'a> Additions<'a> {
     }
 
     pub fn set(&mut self, path: &[&str], value: Value) {
-        let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
-        if let Value::Map(top) = path.iter().rfold(value, nest) {
+        if let Value::Map(top) = nested(path, value) {
             self.added = crate::read::merge::over(std::mem::take(&mut self.added), &top);
         }
     }
@@ -47,10 +47,7 @@ impl<'a> Additions<'a> {
 
     /// A merge replaces lists, so `ids` must repeat the entries that stay.
     pub fn set_stage(&mut self, pipeline: &str, stage: Kind, ids: &[&str]) {
-        self.set_pipeline(
-            pipeline,
-            Value::Map([(stage.section().to_owned(), list(ids))].into()),
-        );
+        self.set_pipeline(pipeline, map([(stage.section(), list(ids))]));
     }
 }
 
@@ -66,13 +63,7 @@ pub fn pipeline<Id: AsRef<str>>(stages: [&[Id]; 3]) -> Value {
 
 /// The section `service` with these pipelines.
 pub fn service(pipelines: impl IntoIterator<Item = (String, Value)>) -> Value {
-    Value::Map(
-        [(
-            PIPELINES[1].to_owned(),
-            Value::Map(Map::from_iter(pipelines)),
-        )]
-        .into(),
-    )
+    map([(PIPELINES[1], Value::Map(Map::from_iter(pipelines)))])
 }
 
 /// Removes the pipelines that fail the test.

@@ -10,6 +10,7 @@ use super::keys::{Class, Words, words};
 use super::statement::{self, Literal, Parsed};
 use super::{HIDDEN, REDACTED, find, hide, settle, text};
 use crate::value::Value;
+use itertools::Itertools;
 
 /// Words that stand in for a secret, or frame one.
 const PLACEHOLDERS: Words = Words(
@@ -197,10 +198,7 @@ fn without_classes(text: &str) -> String {
         let mut parts = kept.split(open);
         let first = parts.next().unwrap_or_default();
         let rest = parts.map(|part| part.split_once(close).map_or(part, |(_, behind)| behind));
-        kept = std::iter::once(first)
-            .chain(rest)
-            .collect::<Vec<_>>()
-            .join(" ");
+        kept = std::iter::once(first).chain(rest).join(" ");
     }
     kept
 }
