@@ -8,15 +8,19 @@ pub use rules::{
 };
 
 use crate::offer::Failure;
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 /// In display order.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
 )]
+#[strum(serialize_all = "lowercase")]
 pub enum Bucket {
     /// Its wave has not opened.
     Waiting,
     /// Due to be offered the config, or has not responded to the offer.
+    #[strum(serialize = "pending pickup")]
     PendingPickup,
     Applying,
     /// Has applied the config, but its health or effective config does not confirm that yet.
@@ -25,10 +29,13 @@ pub enum Bucket {
     Converged,
     /// The target gives it the same delivery as the stable revision.
     Unchanged,
+    #[strum(transparent)]
     Failed(Failure),
     /// Unhealthy, as it was before its offer.
+    #[strum(serialize = "was unhealthy")]
     WasUnhealthy,
     /// Silent since before its offer.
+    #[strum(serialize = "not reached")]
     NotReached,
     /// Reports neither a config status nor a matching effective config.
     Unverifiable,
@@ -76,7 +83,7 @@ pub const ALL: [Bucket; 23] = [
 ];
 
 /// Members by bucket.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts([u64; ALL.len()]);
 
 // === impl Bucket ===
@@ -84,25 +91,7 @@ pub struct Counts([u64; ALL.len()]);
 impl Bucket {
     /// The name in filters, JSON and text.
     pub fn name(self) -> &'static str {
-        match self {
-            Bucket::Waiting => "waiting",
-            Bucket::PendingPickup => "pending pickup",
-            Bucket::Applying => "applying",
-            Bucket::Soaking => "soaking",
-            Bucket::Converged => "converged",
-            Bucket::Unchanged => "unchanged",
-            Bucket::Failed(failure) => failure.name(),
-            Bucket::WasUnhealthy => "was unhealthy",
-            Bucket::NotReached => "not reached",
-            Bucket::Unverifiable => "unverifiable",
-            Bucket::Left => "left",
-            Bucket::Deleted => "deleted",
-            Bucket::Refused => "refused",
-            Bucket::Excluded => "excluded",
-            Bucket::Returned => "returned",
-            Bucket::Pinned => "pinned",
-            Bucket::Drifted => "drifted",
-        }
+        self.into()
     }
 
     /// Whether a rollout can complete without such a member. An agent that was already unhealthy, reports no status or has

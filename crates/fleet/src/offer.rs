@@ -12,11 +12,11 @@ pub use agent_state::AgentState;
 
 use crate::restored::Doubt;
 use primitives::digest::Digest;
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 /// Where an offer stands.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum State {
     /// Written, or about to be; not answered.
     Offered,
@@ -35,7 +35,7 @@ pub enum State {
 }
 
 /// What an agent says about a config.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reported {
     /// Nothing yet.
     Unset,
@@ -265,37 +265,33 @@ fn may_be_repeated(last: &Offer) -> bool {
 
 /// The failure kinds by which a rollout stops.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr,
 )]
+#[strum(serialize_all = "lowercase")]
 pub enum Failure {
     /// The agent refused the config.
     Rejected,
     /// The collector died of it.
     Crashed,
     /// The agent went back by itself.
+    #[strum(serialize = "rolled back by the agent")]
     RolledBackByAgent,
     /// Not healthy for 30 s without a break, in an agent that was healthy before its offer.
     Unhealthy,
     /// No word about the offer in time.
+    #[strum(serialize = "no answer")]
     NoAnswer,
     /// Silent after its offer.
     Vanished,
     /// Its own telemetry left before the offer and leaves no more.
+    #[strum(serialize = "flow lost")]
     FlowLost,
 }
 
 impl Failure {
     /// The word people see.
     pub fn name(self) -> &'static str {
-        match self {
-            Failure::Rejected => "rejected",
-            Failure::Crashed => "crashed",
-            Failure::RolledBackByAgent => "rolled back by the agent",
-            Failure::Unhealthy => "unhealthy",
-            Failure::NoAnswer => "no answer",
-            Failure::Vanished => "vanished",
-            Failure::FlowLost => "flow lost",
-        }
+        self.into()
     }
 
     /// Does it harm whoever runs the config, so that nobody should keep it?

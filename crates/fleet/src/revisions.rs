@@ -3,7 +3,8 @@
 use crate::desired_state::RevisionNumber;
 use crate::rollout::{Direction, PlanSpec, rollback_plan};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Lifecycle {
     Draft,
     /// Every check passed.
@@ -124,14 +125,7 @@ impl Lifecycle {
     }
 
     pub fn name(self) -> &'static str {
-        match self {
-            Lifecycle::Draft => "draft",
-            Lifecycle::Validated => "validated",
-            Lifecycle::Approved => "approved",
-            Lifecycle::Active => "active",
-            Lifecycle::Superseded => "superseded",
-            Lifecycle::Rejected => "rejected",
-        }
+        self.into()
     }
 }
 

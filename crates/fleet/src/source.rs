@@ -1,12 +1,12 @@
 //! Git sources: what `apply -f DIR --source NAME` does to each object, all or nothing, and who may edit what.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use primitives::digest::Digest;
 
 /// What a manifest can describe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 #[allow(missing_docs)]
 pub enum Kind {
     Budget,
@@ -17,7 +17,8 @@ pub enum Kind {
 }
 
 /// Displays as `family web`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{kind} {name}")]
 #[allow(missing_docs)]
 pub struct Object {
     pub kind: Kind,
@@ -241,18 +242,6 @@ impl Kind {
 }
 
 /// Audit actions and idempotency keys contain these names.
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Kind::Budget => "budget",
-            Kind::Family => "family",
-            Kind::Overlay => "overlay",
-            Kind::Plan => "plan",
-            Kind::Policy => "policy",
-        })
-    }
-}
-
 impl Object {
     /// As commands take it: a family by its name, anything else behind its kind.
     fn as_written(&self) -> String {
@@ -260,12 +249,6 @@ impl Object {
             Kind::Family => self.name.clone(),
             kind => format!("{kind}/{}", self.name),
         }
-    }
-}
-
-impl fmt::Display for Object {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.kind, self.name)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Versions of collectors: what a family allows, what its fleet runs, and who is outside.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use primitives::selector::Version;
 
@@ -31,13 +30,16 @@ pub struct EmptyRange {
 }
 
 /// Why a version is outside.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Violation {
     /// Below the range.
+    #[display("{_0} is below the family's range: upgrade it")]
     TooLow(Version),
     /// Above the range.
+    #[display("{_0} is above the family's range: raise the range, or go back")]
     TooHigh(Version),
     /// Too many releases behind the newest.
+    #[display("{releases} releases behind {newest}, the newest that the family runs: upgrade it")]
     Behind {
         /// So many.
         releases: u64,
@@ -45,6 +47,7 @@ pub enum Violation {
         newest: Version,
     },
     /// What the agent reports is no version.
+    #[display("{_0:?} is no version: let the agent report service.version")]
     Unknown(String),
 }
 
@@ -152,32 +155,6 @@ impl Spread {
         let above = self.versions.keys().filter(|v| !v.is_pre_release());
         let above = above.filter(|v| v.release() > version.release());
         above.map(Version::release).collect::<BTreeSet<_>>().len() as u64
-    }
-}
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Violation::TooLow(version) => {
-                write!(f, "{version} is below the family's range: upgrade it")
-            }
-            Violation::TooHigh(version) => {
-                write!(
-                    f,
-                    "{version} is above the family's range: raise the range, or go back"
-                )
-            }
-            Violation::Behind { releases, newest } => write!(
-                f,
-                "{releases} releases behind {newest}, the newest that the family runs: upgrade it"
-            ),
-            Violation::Unknown(text) => {
-                write!(
-                    f,
-                    "{text:?} is no version: let the agent report service.version"
-                )
-            }
-        }
     }
 }
 

@@ -8,9 +8,10 @@ use otelconfig::add::variables::DEFAULT_KEY;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::From)]
 pub enum Deliveries {
     /// The role uses no variable.
+    #[from]
     One(Digest),
     /// Snapshots share the table, so comparing two of them usually compares pointers.
     ByRow(Arc<Rows>),
@@ -74,11 +75,5 @@ impl Rows {
 
     pub fn delivers(&self, hash: Digest) -> bool {
         self.by_hash.contains_key(&hash)
-    }
-}
-
-impl From<Digest> for Deliveries {
-    fn from(hash: Digest) -> Self {
-        Deliveries::One(hash)
     }
 }

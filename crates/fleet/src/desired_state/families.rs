@@ -16,7 +16,8 @@ pub struct Families {
 }
 
 /// A family that consecutive snapshots share, so that it is neither copied nor compared until it changes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, derive_more::From)]
+#[from(SnapshotFamily)]
 pub struct SharedFamily(Arc<SnapshotFamily>);
 
 /// Holds positions in [`Families::all`].
@@ -213,12 +214,6 @@ impl FromIterator<SharedFamily> for Families {
             all: all.into_iter().collect(),
             ..Families::default()
         }
-    }
-}
-
-impl From<SnapshotFamily> for SharedFamily {
-    fn from(family: SnapshotFamily) -> Self {
-        SharedFamily(Arc::new(family))
     }
 }
 

@@ -25,11 +25,13 @@ pub enum Override<'a> {
 }
 
 /// A change of owner that a rollout can still make.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum PendingMove<'a> {
     /// The rollout takes the agent over when its wave opens.
+    #[display("rollout {rollout} takes it over to {} with its wave", path(*to))]
     Takeover { rollout: &'a str, to: Owner<'a> },
     /// The rollout has taken the agent over, and a rollback would return it.
+    #[display("a rollback of {rollout} gives it back to {}", path(*to))]
     Return { rollout: &'a str, to: Owner<'a> },
 }
 
@@ -239,20 +241,6 @@ impl<'a> PendingMove<'a> {
     fn to(&self) -> Owner<'a> {
         match *self {
             PendingMove::Takeover { to, .. } | PendingMove::Return { to, .. } => to,
-        }
-    }
-}
-
-impl fmt::Display for PendingMove<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let to = path(self.to());
-        match self {
-            PendingMove::Takeover { rollout, .. } => {
-                write!(f, "rollout {rollout} takes it over to {to} with its wave")
-            }
-            PendingMove::Return { rollout, .. } => {
-                write!(f, "a rollback of {rollout} gives it back to {to}")
-            }
         }
     }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 use crate::desired_state::RevisionNumber;
 use crate::offer::{Reported, State};
 use crate::versions::Violation;
+use itertools::Itertools;
 use otelconfig::judge::consistency::{Content, Difference};
 use primitives::digest::Digest;
 
@@ -12,7 +13,8 @@ use primitives::digest::Digest;
 pub const EARLIER_MAX: usize = 8;
 
 /// A [`Drift`] without its details. [`DriftKind::name`] is released.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum DriftKind {
     Content,
     Assignment,
@@ -20,6 +22,7 @@ pub enum DriftKind {
     Identity,
     Fallback,
     /// The name of a kind that a node of a newer release has sent.
+    #[strum(transparent)]
     Other(&'static str),
 }
 
@@ -34,14 +37,7 @@ impl DriftKind {
     ];
 
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Content => "content",
-            Self::Assignment => "assignment",
-            Self::Version => "version",
-            Self::Identity => "identity",
-            Self::Fallback => "fallback",
-            Self::Other(name) => name,
-        }
+        self.into()
     }
 
     pub fn named(name: &'static str) -> Self {
@@ -168,30 +164,43 @@ pub enum Policy {
 }
 
 /// What follows from a drift.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Answer {
     /// It is shown.
+    #[display("{_0}")]
     Report(Why),
     /// The delivery is offered once more, in the ordinary way.
+    #[display("offered once more")]
     ReOffer,
     /// The agent gets its config again under any policy, as after lost storage.
+    #[display("the agent gets its config again")]
     Restore,
 }
 
 /// Why a drift is only shown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Why {
     /// By policy.
+    #[display("reported")]
     Policy,
     /// No config can heal it.
+    #[display("reported: a re-offer cannot fix this")]
     NotByConfig,
     /// It failed with that config: only a person retries.
+    #[display(
+        "reported: the agent failed with that config; run `muster agents retry` to offer it again"
+    )]
     Refused,
     /// It was offered once more already, and drifted again.
+    #[display(
+        "reported: offering the config once more did not help; restart the Supervisor to rewrite it"
+    )]
     TriedBefore,
     /// The failure domain's budget is used up: later.
+    #[display("reported: the re-offer is waiting for the failure domain's budget")]
     NoQuota,
     /// It was left behind: the next rollout takes it along.
+    #[display("reported: the next rollout will update the agent")]
     LeftBehind,
 }
 
@@ -240,10 +249,7 @@ impl fmt::Display for Drift {
             Drift::Content(differences) if differences.is_empty() => f.write_str(
                 "the effective config differs from the delivered one; the keys are unknown",
             ),
-            Drift::Content(differences) => {
-                let lines: Vec<String> = differences.iter().map(Difference::to_string).collect();
-                f.write_str(&lines.join("; "))
-            }
+            Drift::Content(differences) => f.write_str(&differences.iter().join("; ")),
             Drift::Assignment {
                 runs: Some(runs),
                 should,
@@ -264,27 +270,6 @@ impl fmt::Display for Drift {
                 runs.map_or(Ok(()), |runs| write!(f, " {runs}"))
             }
         }
-    }
-}
-
-impl fmt::Display for Answer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Answer::ReOffer => "offered once more",
-            Answer::Restore => "the agent gets its config again",
-            Answer::Report(Why::Policy) => "reported",
-            Answer::Report(Why::NotByConfig) => "reported: a re-offer cannot fix this",
-            Answer::Report(Why::Refused) => {
-                "reported: the agent failed with that config; run `muster agents retry` to offer it again"
-            }
-            Answer::Report(Why::TriedBefore) => {
-                "reported: offering the config once more did not help; restart the Supervisor to rewrite it"
-            }
-            Answer::Report(Why::NoQuota) => {
-                "reported: the re-offer is waiting for the failure domain's budget"
-            }
-            Answer::Report(Why::LeftBehind) => "reported: the next rollout will update the agent",
-        })
     }
 }
 

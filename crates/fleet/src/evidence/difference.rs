@@ -10,7 +10,8 @@ use crate::usage::components::Signal;
 pub const DIFFERENCES_MAX: usize = 20;
 
 /// What a difference measures, in the order in which records pass.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum DifferenceKind {
     /// What a receiver accepts.
     Source,
@@ -105,15 +106,7 @@ impl Difference {
 
     fn id_if(&self, is_silence: bool) -> String {
         let state = if is_silence { "silent " } else { "" };
-        let kind = match self.kind {
-            DifferenceKind::Source => "source",
-            DifferenceKind::Reread => "reread",
-            DifferenceKind::Filter => "filter",
-            DifferenceKind::Undelivered => "undelivered",
-            DifferenceKind::Repeated => "repeated",
-            DifferenceKind::Destination => "destination",
-        };
-        format!("{state}{kind} {} {}", self.signal.name(), self.name)
+        format!("{state}{} {} {}", self.kind, self.signal.name(), self.name)
     }
 
     pub(super) fn symptom(&self) -> Symptom {

@@ -1,10 +1,13 @@
 //! Roles of operators and what each may do: one table.
 
-use std::fmt;
+use derive_more::Display;
+use strum::IntoStaticStr;
 
 /// What a token or person may do. Each includes the one before it, except that approving is its own: who edits does not
 /// approve, and who approves does not edit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, IntoStaticStr)]
+#[display(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Role {
     /// Looks.
     Viewer,
@@ -17,31 +20,43 @@ pub enum Role {
 }
 
 /// Something that is done through the API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub enum Act {
     /// Any list, preview, audit or export.
+    #[display("read fleet data")]
     Read,
     /// See literal secrets in configs and plans.
+    #[display("read literal secrets")]
     ReadSecrets,
     /// Families, revisions, plans.
+    #[display("edit families and plans")]
     Edit,
     /// Start, pause, resume, halt, roll back, supersede; pass a gate that asks a person.
+    #[display("start or move rollouts")]
     MoveRollout,
     /// Approve or reject a revision.
+    #[display("approve revisions")]
     Approve,
     /// Labels, retry, forget, resolve an owner.
+    #[display("change agents")]
     ManageAgents,
     /// Stop collectors: the only act that sends an empty config.
+    #[display("stop collectors")]
     StopCollectors,
     /// Pins.
+    #[display("pin agents")]
     Pin,
     /// Freezes.
+    #[display("set a freeze")]
     Freeze,
     /// Start an urgent rollout without its approvals.
+    #[display("skip a rollout's approvals or freezes")]
     BreakGlass,
     /// Tokens of agents and operators.
+    #[display("manage tokens")]
     ManageTokens,
     /// Nodes of the cluster, and what is kept where.
+    #[display("change the cluster")]
     ManageCluster,
 }
 
@@ -67,12 +82,7 @@ impl Role {
 
     /// The word people write.
     pub fn name(self) -> &'static str {
-        match self {
-            Role::Viewer => "viewer",
-            Role::Editor => "editor",
-            Role::Approver => "approver",
-            Role::Admin => "admin",
-        }
+        self.into()
     }
 
     /// The role of this name.
@@ -100,38 +110,6 @@ impl Role {
             ),
             Role::Admin => true,
         }
-    }
-}
-
-impl Act {
-    /// What is not allowed, in words.
-    pub fn words(self) -> &'static str {
-        match self {
-            Act::Read => "read fleet data",
-            Act::ReadSecrets => "read literal secrets",
-            Act::Edit => "edit families and plans",
-            Act::MoveRollout => "start or move rollouts",
-            Act::Approve => "approve revisions",
-            Act::ManageAgents => "change agents",
-            Act::StopCollectors => "stop collectors",
-            Act::Pin => "pin agents",
-            Act::Freeze => "set a freeze",
-            Act::BreakGlass => "skip a rollout's approvals or freezes",
-            Act::ManageTokens => "manage tokens",
-            Act::ManageCluster => "change the cluster",
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl fmt::Display for Act {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.words())
     }
 }
 

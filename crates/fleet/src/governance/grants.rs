@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::actor::{Act, Role};
+use itertools::Itertools;
 use otelconfig::family::check_name;
 use primitives::selector::Selector;
 
@@ -24,7 +25,8 @@ pub struct Grant {
 }
 
 /// All roles of a caller, written with commas.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, derive_more::Display)]
+#[display("{}", _0.iter().join(","))]
 pub struct Grants(BTreeSet<Grant>);
 
 /// Teams by name.
@@ -97,13 +99,6 @@ impl Grants {
 impl FromIterator<Grant> for Grants {
     fn from_iter<I: IntoIterator<Item = Grant>>(grants: I) -> Self {
         Grants(grants.into_iter().collect())
-    }
-}
-
-impl fmt::Display for Grants {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let grants: Vec<_> = self.iter().map(Grant::to_string).collect();
-        f.write_str(&grants.join(","))
     }
 }
 

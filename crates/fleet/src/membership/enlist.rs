@@ -1,7 +1,5 @@
 //! The rules that decide whether a rollout lists an agent, in order. The first rule that applies leaves the agent out.
 
-use std::fmt;
-
 use crate::desired_state::{Claim, Snapshot, SnapshotFamily};
 
 /// An agent as a rollout that is about to open sees it.
@@ -36,31 +34,49 @@ pub struct Listed<'a> {
 }
 
 /// Why an agent is not on the list.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub enum LeftOut {
     /// The family owns it, but no role of the target matches it.
+    #[display("no role of this revision matches it any more: it keeps what it runs")]
     Unclaimed,
     /// Several roles match it.
+    #[display("it matches {} roles: {}", _0.len(), _0.join(", "))]
     Ambiguous(Vec<String>),
+    #[display("another agent uses the same uid")]
     Duplicate,
+    #[display("it is an opamp-bridge that cannot be sent this config")]
     ManyCollectors,
+    #[display("{}", otelconfig::judge::gaps::REPORT_ONLY)]
     DoesNotAccept,
+    #[display("its collector is stopped by order")]
     Stopped,
     /// A family of higher precedence claims it.
+    #[display("shadowed by family {_0}, which has a higher precedence")]
     Shadowed(String),
     /// A family of the same precedence claims it.
+    #[display(
+        "family {_0} selects it too, with the same precedence: set a higher `precedence` to take it"
+    )]
     Tied(String),
     /// It waits for an operator to accept this token. A rollout never does that as a side effect.
+    #[display("its token {_0} is not accepted: see `muster tokens accept`")]
     TokenNotAccepted(String),
     /// It has no owner yet, and a family that requires more approvals claims it.
+    #[display("it is about to join family {_0}, which requires more approvals")]
     Reserved(String),
     /// A family of higher precedence owns it.
+    #[display("it is owned by family {_0}, which has a higher precedence")]
     OwnedByHigher(String),
     /// Its owner has no stable revision, so a rollback could not return it.
+    #[display(
+        "it is owned by family {_0}, which has no stable revision to give it back to: complete a rollout of that family first, or delete the family"
+    )]
     OwnerNotStable(String),
     /// The variables have no row for its value of this attribute or label, and no default.
+    #[display("the variables have no row for its `{_0}`, and no default")]
     NoRow(String),
     /// Its value of this attribute or label has changed, and no operator has accepted that.
+    #[display("its `{_0}` has changed: restore it, or accept the change of owner")]
     KeyChanged(String),
 }
 
@@ -189,59 +205,6 @@ impl Case<'_> {
 }
 
 // === impl LeftOut ===
-
-impl fmt::Display for LeftOut {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            LeftOut::Unclaimed => {
-                f.write_str("no role of this revision matches it any more: it keeps what it runs")
-            }
-            LeftOut::Ambiguous(roles) => {
-                write!(f, "it matches {} roles: {}", roles.len(), roles.join(", "))
-            }
-            LeftOut::NoRow(by) => {
-                write!(
-                    f,
-                    "the variables have no row for its `{by}`, and no default"
-                )
-            }
-            LeftOut::KeyChanged(by) => write!(
-                f,
-                "its `{by}` has changed: restore it, or accept the change of owner"
-            ),
-            LeftOut::Duplicate => f.write_str("another agent uses the same uid"),
-            LeftOut::ManyCollectors => {
-                f.write_str("it is an opamp-bridge that cannot be sent this config")
-            }
-            LeftOut::DoesNotAccept => f.write_str(otelconfig::judge::gaps::REPORT_ONLY),
-            LeftOut::Stopped => f.write_str("its collector is stopped by order"),
-            LeftOut::Shadowed(family) => write!(
-                f,
-                "shadowed by family {family}, which has a higher precedence"
-            ),
-            LeftOut::Tied(family) => write!(
-                f,
-                "family {family} selects it too, with the same precedence: set a higher `precedence` to take it"
-            ),
-            LeftOut::TokenNotAccepted(token) => write!(
-                f,
-                "its token {token} is not accepted: see `muster tokens accept`"
-            ),
-            LeftOut::Reserved(family) => write!(
-                f,
-                "it is about to join family {family}, which requires more approvals"
-            ),
-            LeftOut::OwnedByHigher(family) => write!(
-                f,
-                "it is owned by family {family}, which has a higher precedence"
-            ),
-            LeftOut::OwnerNotStable(family) => write!(
-                f,
-                "it is owned by family {family}, which has no stable revision to give it back to: complete a rollout of that family first, or delete the family"
-            ),
-        }
-    }
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,24 +1,31 @@
 //! How far an agent is with the config that it should run.
 
 /// [`AgentState::name`] is released: filters take it, and nodes send it to each other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum AgentState {
     Unassigned,
+    #[strum(serialize = "report only")]
     ReportOnly,
+    #[strum(serialize = "pending pickup")]
     PendingPickup,
+    #[strum(serialize = "not reached")]
     NotReached,
     Applying,
     Soaking,
     Converged,
     Unchanged,
     Failed,
+    #[strum(serialize = "rolled back")]
     RolledBack,
     Refused,
+    #[strum(serialize = "no answer")]
     NoAnswer,
     Drifted,
     Pinned,
     Stopped,
     /// The name of a state that a node of a newer release has sent.
+    #[strum(transparent)]
     Other(&'static str),
 }
 
@@ -42,24 +49,7 @@ impl AgentState {
     ];
 
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Unassigned => "unassigned",
-            Self::ReportOnly => "report only",
-            Self::PendingPickup => "pending pickup",
-            Self::NotReached => "not reached",
-            Self::Applying => "applying",
-            Self::Soaking => "soaking",
-            Self::Converged => "converged",
-            Self::Unchanged => "unchanged",
-            Self::Failed => "failed",
-            Self::RolledBack => "rolled back",
-            Self::Refused => "refused",
-            Self::NoAnswer => "no answer",
-            Self::Drifted => "drifted",
-            Self::Pinned => "pinned",
-            Self::Stopped => "stopped",
-            Self::Other(name) => name,
-        }
+        self.into()
     }
 
     pub fn named(name: &'static str) -> Self {

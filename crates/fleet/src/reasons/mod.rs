@@ -28,7 +28,9 @@ pub use waiting::Waiting;
 use primitives::wording::plural;
 
 /// A reason with the part of the rollout that it concerns.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{}", locate(role, *wave, reason))]
+#[display(bound(R: fmt::Display))]
 pub struct Located<R> {
     /// Empty for the whole rollout.
     pub role: String,
@@ -53,12 +55,6 @@ impl<R> Located<R> {
 impl<R> From<R> for Located<R> {
     fn from(reason: R) -> Self {
         Located::role("", reason)
-    }
-}
-
-impl<R: fmt::Display> fmt::Display for Located<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&locate(&self.role, self.wave, &self.reason))
     }
 }
 

@@ -15,17 +15,20 @@ pub(super) const RESULT_AGE_MS_MAX: u64 = 120_000;
 /// Why a check or wave selector that a newer release stored is inconclusive.
 pub const UNREADABLE: &str = "this version of Muster cannot read it; upgrade every node";
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Check {
     /// Enough reachable members have converged on the delivered config.
     Converged,
     /// Enough reachable members report that they are healthy.
     Healthy,
     /// The members in a restart loop stay below the gate's failure limit.
+    #[strum(serialize = "no restart loop")]
     NoRestartLoop,
     /// Collectors that exported data before the offer still do, according to their own metrics.
     Flow,
     /// Memory and CPU compared with the agent's own baseline.
+    #[strum(serialize = "resource regression")]
     Resources,
     /// Updated collectors export no match that an overlay should have masked. Muster adds it, and plans cannot name it.
     Leaks,
@@ -34,6 +37,7 @@ pub enum Check {
     /// A URL whose response decides.
     Webhook(String),
     /// Approval by the named person or team. Manifests and the store call it `person`.
+    #[strum(serialize = "person")]
     Manual(String),
     /// A manual step that any operator may pass, including the one who started the rollout.
     Promote,
@@ -50,10 +54,13 @@ pub struct CheckSpec {
 }
 
 /// The result from Prometheus, a webhook or the collectors' own metrics, with its explanation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum CheckResult {
+    #[display("pass")]
     Pass,
+    #[display("fail: {_0}")]
     Fail(String),
+    #[display("inconclusive: {_0}")]
     Inconclusive(String),
 }
 
@@ -113,19 +120,7 @@ pub fn loops_until(restarted_ms: &[u64]) -> u64 {
 
 impl Check {
     pub fn name(&self) -> &'static str {
-        match self {
-            Check::Converged => "converged",
-            Check::Healthy => "healthy",
-            Check::NoRestartLoop => "no restart loop",
-            Check::Flow => "flow",
-            Check::Resources => "resource regression",
-            Check::Leaks => "leaks",
-            Check::PromQl(_) => "promql",
-            Check::Webhook(_) => "webhook",
-            Check::Manual(_) => "person",
-            Check::Promote => "promote",
-            Check::Unknown { .. } => "unknown",
-        }
+        self.into()
     }
 
     /// Whether its result comes from somewhere other than the members' status.
@@ -217,16 +212,6 @@ impl CheckSpec {
         CheckSpec {
             check,
             observe: true,
-        }
-    }
-}
-
-impl fmt::Display for CheckResult {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CheckResult::Pass => f.write_str("pass"),
-            CheckResult::Fail(why) => write!(f, "fail: {why}"),
-            CheckResult::Inconclusive(why) => write!(f, "inconclusive: {why}"),
         }
     }
 }

@@ -29,6 +29,7 @@ use crate::churn;
 use crate::desired_state::{Rollback, Scope};
 use crate::queues::Draining;
 use crate::reasons::{Cause, Waiting};
+use serde::{Deserialize, Serialize};
 
 pub use checks::{
     Check, CheckResult, CheckSpec, Finding, HealthCounts, RESTART_LOOP, UNREADABLE, loops_until,
@@ -175,18 +176,7 @@ pub struct Observed {
 }
 
 /// Whether Muster's own load keeps it from receiving agents' reports.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Load {
     #[default]
     Normal,

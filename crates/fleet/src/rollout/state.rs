@@ -1,16 +1,20 @@
 //! A rollout's states and the transitions between them.
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum State {
     /// Its member lists are being built.
     Planned,
+    #[strum(serialize = "awaiting approval")]
     AwaitingApproval,
     Running,
     /// Waits for an operator to resume it.
     Paused,
     /// Stopped by a gate, an operator or a restore.
     Halted,
+    #[strum(serialize = "rolling back")]
     RollingBack,
+    #[strum(serialize = "rolled back")]
     RolledBack,
     /// Every member has converged or is a named exception.
     Completed,
@@ -90,18 +94,7 @@ impl State {
     }
 
     pub fn name(self) -> &'static str {
-        match self {
-            State::Planned => "planned",
-            State::AwaitingApproval => "awaiting approval",
-            State::Running => "running",
-            State::Paused => "paused",
-            State::Halted => "halted",
-            State::RollingBack => "rolling back",
-            State::RolledBack => "rolled back",
-            State::Completed => "completed",
-            State::Aborted => "aborted",
-            State::Superseded => "superseded",
-        }
+        self.into()
     }
 }
 

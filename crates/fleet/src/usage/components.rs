@@ -4,7 +4,6 @@ mod exported;
 mod streams;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use self::exported::Exported;
@@ -14,7 +13,10 @@ use super::counts::Queued;
 use super::episodes::Activity;
 use super::stream::Stream;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
+use derive_more::Display;
 use otelconfig::read::model::Output;
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
 pub const COMPONENTS_MAX: usize = 32;
@@ -29,9 +31,8 @@ const BACKOFF_SECONDS: f64 = 45.0;
 const LAYOUTS_MAX: usize = 4096;
 
 /// A component's place in a pipeline.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[display(rename_all = "lowercase")]
 pub enum Kind {
     Receiver,
     Processor,
@@ -40,8 +41,9 @@ pub enum Kind {
 
 /// The type of the items.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
 )]
+#[strum(serialize_all = "lowercase")]
 pub enum Signal {
     Traces,
     Metrics,
@@ -66,16 +68,13 @@ impl Signal {
 
     /// As in a pipeline's name.
     pub fn name(self) -> &'static str {
-        match self {
-            Signal::Traces => "traces",
-            Signal::Metrics => "metrics",
-            Signal::Logs => "logs",
-        }
+        self.into()
     }
 }
 
 /// One component, for one signal.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[display("{kind} {id} ({})", signal.name())]
 pub struct Key {
     pub kind: Kind,
     pub id: String,
@@ -86,17 +85,6 @@ impl Key {
     /// Whether it is an exporter that keeps its data from every backend.
     pub fn is_local(&self) -> bool {
         self.kind == Kind::Exporter && Output::of(&self.id) <= Output::Printed
-    }
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            Kind::Receiver => "receiver",
-            Kind::Processor => "processor",
-            Kind::Exporter => "exporter",
-        };
-        write!(f, "{kind} {} ({})", self.id, self.signal.name())
     }
 }
 

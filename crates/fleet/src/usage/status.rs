@@ -12,6 +12,7 @@ use std::cmp::Reverse;
 use std::fmt;
 
 use primitives::wording::{duration, plural};
+use serde::{Deserialize, Serialize};
 
 use super::account::{Before, Cause, Loss};
 use super::components::{Key, Kind, Measured, Signal};
@@ -31,18 +32,7 @@ const STEADY_PAUSES: f32 = 1.9;
 const STEADY_SECONDS_MIN: f32 = 30.0;
 
 /// From the best to the worst.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum State {
     #[default]
     Unknown,
