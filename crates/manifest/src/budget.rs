@@ -11,11 +11,8 @@ use super::scalar::size;
 use state::control::BUDGET_KEY;
 
 pub(super) fn budget(document: &Map, reader: &mut Reader) -> Option<Budget> {
-    let metadata = reader.field(document, "", "metadata");
-    let spec = reader.field(document, "", "spec")?;
-    let metadata = metadata?;
-    reader.metadata(metadata, &["name"]);
-    reader.known(spec, "spec", &["label", "size", "urgent"]);
+    let keys = ["label", "size", "urgent"];
+    let (metadata, spec) = reader.sections(document, &["name"], &keys)?;
     let name = reader.text(metadata, "metadata", "name")?;
     if name != BUDGET_KEY {
         reader.mistake(

@@ -14,7 +14,7 @@ use otelconfig::judge::policy::{FleetPolicy, check_destinations};
 use otelconfig::judge::restart::{self, Risk};
 use otelconfig::judge::validate::{self, Policy, Severity, check_policies};
 use otelconfig::read::search::Allowlist;
-use otelconfig::value::Value;
+use otelconfig::value::{Path, Value};
 use proto::api::{self, Finding, FindingKind};
 use state::bridge::resource_keys;
 use state::control::variables::{Merged, Template};
@@ -180,10 +180,7 @@ pub fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) 
                 Ok(bodies) if bodies.is_empty() => continue,
                 Ok(bodies) => bodies,
                 Err(unreadable) => {
-                    let kept = keep(&validate::Finding::error(
-                        otelconfig::value::Path::root(),
-                        "",
-                    ));
+                    let kept = keep(&validate::Finding::error(Path::root(), ""));
                     findings.extend(kept.then_some(*unreadable));
                     continue;
                 }
@@ -256,10 +253,7 @@ fn bridge_role(role: &Role) -> Vec<validate::Finding> {
     if !role.baseline.is_empty() && resource_keys(&role.baseline).is_some() != is_for_bridge {
         let message =
             "its config and its baseline must both be OpenTelemetryCollector resources, or neither";
-        return vec![validate::Finding::error(
-            otelconfig::value::Path::root(),
-            message,
-        )];
+        return vec![validate::Finding::error(Path::root(), message)];
     }
     match is_for_bridge {
         true => validate::check_bridge_role(role),
@@ -326,19 +320,11 @@ fn config(
     values: Option<&Values>,
     policies: &[Policy],
 ) -> Vec<validate::Finding> {
-    let rendered = |(name, body): (&String, &Value)| {
-        (
-            name.clone(),
-            values.map_or_else(|| body.clone(), |values| substitute(body, values)),
-        )
-    };
-    let bodies: BTreeMap<String, Value> = written.iter().map(rendered).collect();
+    let render = |(name, body): (&String, &Value)| (name.clone(), rendered(body, values));
+    let bodies: BTreeMap<String, Value> = written.iter().map(render).collect();
     let Ok(config) = otelconfig::read::merge::merge(&bodies) else {
         let message = format!("its {key} cannot be merged: each file has to be a map");
-        return vec![validate::Finding::error(
-            otelconfig::value::Path::root(),
-            message,
-        )];
+        return vec![validate::Finding::error(Path::root(), message)];
     };
     let mut findings: Vec<_> = bodies.values().flat_map(validate::check_file).collect();
     findings.extend(validate::check_nested_keys(&bodies));
@@ -350,6 +336,10 @@ fn config(
     );
     findings.extend(policy_findings(&config, policies));
     findings
+}
+
+fn rendered(body: &Value, values: Option<&Values>) -> Value {
+    values.map_or_else(|| body.clone(), |values| substitute(body, values))
 }
 
 /// Runs `check` on each merged config of a role. An unreadable config has a finding already.

@@ -6,7 +6,7 @@ use otelconfig::collector::{Collector, FILE, Package, platform_name};
 use otelconfig::family::{ConfigMap, Role};
 use otelconfig::value::{Map, Value};
 
-use super::fields::{map, text};
+use super::fields::{given, list, map, shown, text};
 use super::reader::{Reader, join};
 use super::scalar::version;
 use super::telemetry::is_endpoint;
@@ -202,12 +202,10 @@ pub(super) fn write(collector: &Collector) -> Value {
         }
         Value::Map(fields)
     };
-    let mut fields = map([("version", text(&collector.version.to_string()))]);
-    if !collector.packages.is_empty() {
-        let packages = collector.packages.iter().map(package).collect();
-        fields.insert("packages".to_owned(), Value::List(packages));
-    }
-    Value::Map(fields)
+    Value::Map(given([
+        ("version", Some(shown(&collector.version))),
+        ("packages", list(collector.packages.iter().map(package))),
+    ]))
 }
 
 #[cfg(test)]

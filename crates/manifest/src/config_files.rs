@@ -11,8 +11,6 @@ use super::reader::{Reader, join};
 /// Name of a config in the map that a supervisor gets when the author names none.
 pub(super) const CONFIG_NAME: &str = "collector.yaml";
 
-pub(super) const CONTENT_TYPE: &str = "text/yaml";
-
 /// `config: |` text, `config: {name: text}`, or `configFile: path`.
 pub(super) fn body(
     map: &Map,
@@ -22,10 +20,7 @@ pub(super) fn body(
     reader: &mut Reader,
 ) -> Option<ConfigMap> {
     let file_key = format!("{key}File");
-    let file = |body: &str| ConfigFile {
-        body: body.to_owned(),
-        content_type: CONTENT_TYPE.to_owned(),
-    };
+    let file = |body: &str| ConfigFile::yaml(body.to_owned());
     match (map.get(key), reader.optional(map, at, &file_key)) {
         (Some(_), Some(_)) => {
             reader.mistake(at, format!("has both {key} and {file_key}: use one"));

@@ -8,7 +8,6 @@ use state::control::Declined;
 use state::partition::merged_config;
 
 use super::FamilySpec;
-use super::config_files::CONTENT_TYPE;
 use super::fields::{map, text};
 use super::reader::Reader;
 
@@ -148,14 +147,11 @@ fn add_to_addons(role: &mut Role, edition: Edition) -> Result<(), String> {
 
 /// Hashes cover this file, including its header.
 fn file(generated: Map, edition: Edition) -> ConfigFile {
-    ConfigFile {
-        body: format!(
-            "{}{}",
-            edition.header(),
-            proto::yaml::to_yaml(&Value::Map(generated))
-        ),
-        content_type: CONTENT_TYPE.to_owned(),
-    }
+    ConfigFile::yaml(format!(
+        "{}{}",
+        edition.header(),
+        proto::yaml::to_yaml(&Value::Map(generated))
+    ))
 }
 
 impl FamilySpec {

@@ -5,7 +5,7 @@ use otelconfig::judge::exception::{Exception, parse_day};
 use otelconfig::value::{Map, Value};
 use primitives::selector::Selector;
 
-use super::fields::{map, text};
+use super::fields::{given, list, shown, text};
 use super::reader::Reader;
 
 /// Each is tried on every agent that breaks the rule.
@@ -71,14 +71,15 @@ fn exception(value: &Value, at: &str, reader: &mut Reader) -> Option<Exception> 
 /// The field of `spec`, if there is an exception.
 pub(super) fn write(exceptions: &[Exception]) -> Option<(String, Value)> {
     let exception = |it: &Exception| {
-        let mut fields = map([("reason", text(&it.reason)), ("until", text(&it.until()))]);
-        fields.extend((!it.family.is_empty()).then(|| ("family".to_owned(), text(&it.family))));
-        let selector = it.selector.iter().map(|it| text(&it.to_string()));
-        fields.extend(selector.map(|it| ("selector".to_owned(), it)));
-        Value::Map(fields)
+        Value::Map(given([
+            ("reason", Some(text(&it.reason))),
+            ("until", Some(text(&it.until()))),
+            ("family", (!it.family.is_empty()).then(|| text(&it.family))),
+            ("selector", it.selector.as_ref().map(shown)),
+        ]))
     };
-    let all = Value::List(exceptions.iter().map(exception).collect());
-    (!exceptions.is_empty()).then(|| ("exceptions".to_owned(), all))
+    let all = list(exceptions.iter().map(exception))?;
+    Some(("exceptions".to_owned(), all))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
+use itertools::Itertools;
 use otelconfig::family::ability::Extras;
 use otelconfig::family::{self, Role};
 use otelconfig::judge::components;
@@ -47,11 +48,7 @@ pub(super) fn family(
     files: &BTreeMap<String, String>,
     reader: &mut Reader,
 ) -> Option<FamilySpec> {
-    let metadata = reader.field(document, "", "metadata");
-    let spec = reader.field(document, "", "spec")?;
-    let metadata = metadata?;
-    reader.metadata(metadata, &["name", "owner", "reach"]);
-    reader.known(spec, "spec", &SPEC_KEYS);
+    let (metadata, spec) = reader.sections(document, &["name", "owner", "reach"], &SPEC_KEYS)?;
     let name = reader.text(metadata, "metadata", "name")?;
     let owner = reader
         .optional(metadata, "metadata", "owner")
@@ -246,12 +243,8 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
 }
 
 fn identity(spec: &Map, reader: &mut Reader) -> Vec<String> {
-    let list = reader.list(spec, "spec", "identity").iter();
-    let mut keys: Vec<String> = list
-        .filter_map(|key| reader.word(key, "an entry of spec.identity"))
-        .collect();
-    keys.sort();
-    keys.dedup();
+    let keys = reader.words(spec, "spec", "identity");
+    let keys: Vec<String> = keys.into_iter().sorted().dedup().collect();
     if keys.len() > IDENTITY_KEYS_MAX {
         reader.mistake(
             "spec.identity",
@@ -316,11 +309,7 @@ fn role(
     reader.known(map, at, &keys);
     let name = reader.text(map, at, "name");
     let selector = selector(map, at, "selector", reader);
-    let after = reader
-        .list(map, at, "after")
-        .iter()
-        .filter_map(|value| reader.word(value, &format!("an entry of {at}.after")))
-        .collect();
+    let after = reader.words(map, at, "after");
     let config = body(map, at, "config", files, reader);
     let baseline = body(map, at, "baseline", files, reader);
     if config.is_none() && !map.contains_key("config") && !map.contains_key("configFile") {

@@ -14,7 +14,7 @@ use state::control::Documents;
 
 use super::config_files::{CONFIG_NAME, body};
 use super::family::approvals;
-use super::fields::{map, text, texts};
+use super::fields::{given, map, shown, text, texts};
 use super::reader::Reader;
 use super::{Manifest, drops, exceptions, leak_tests, sensitive};
 
@@ -69,11 +69,7 @@ pub(super) fn read(
     files: &BTreeMap<String, String>,
     reader: &mut Reader,
 ) -> Option<Manifest> {
-    let metadata = reader.field(document, "", "metadata");
-    let spec = reader.field(document, "", "spec")?;
-    let metadata = metadata?;
-    reader.metadata(metadata, &["name", "owner"]);
-    reader.known(spec, "spec", KEYS);
+    let (metadata, spec) = reader.sections(document, &["name", "owner"], KEYS)?;
     let name = reader.text(metadata, "metadata", "name")?;
     let owner = reader
         .optional(metadata, "metadata", "owner")
@@ -186,16 +182,7 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
             ),
         );
     }
-    let position = reader.optional(fields, at, "at");
-    if let Some(other) = position
-        .as_ref()
-        .filter(|it| !["first", "last"].contains(&it.as_str()))
-    {
-        reader.mistake(
-            format!("{at}.at"),
-            format!("is `{other}`: use `first` or `last`"),
-        );
-    }
+    let position = reader.either(fields, at, "at", ["first", "last"]);
     Some(Insertion {
         id: reader.text(fields, at, &kind.to_string())?,
         first: position.as_deref() == Some("first"),
@@ -301,16 +288,11 @@ pub(super) fn write(overlay: &Overlay) -> Map {
     let insert = Value::List(overlay.insert.iter().map(insertion).collect());
     let mut fields = match &overlay.sensitive {
         Some(it) => map([("sensitive", sensitive::write(it, overlay))]),
-        None => {
-            let mut fields = map([("config", text(&overlay.config)), ("insert", insert)]);
-            fields.extend(
-                overlay
-                    .min_version
-                    .iter()
-                    .map(|it| ("minVersion".to_owned(), it.to_string().into())),
-            );
-            fields
-        }
+        None => given([
+            ("config", Some(text(&overlay.config))),
+            ("insert", Some(insert)),
+            ("minVersion", overlay.min_version.as_ref().map(shown)),
+        ]),
     };
     fields.extend(texts("families", &overlay.families));
     fields.extend(texts("exclude", &overlay.exclude));

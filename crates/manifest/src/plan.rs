@@ -14,15 +14,8 @@ use state::control::RESERVED_PLANS;
 const ASKING: [&str; 3] = ["promql", "webhook", "person"];
 
 pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
-    let metadata = reader.field(document, "", "metadata");
-    let spec = reader.field(document, "", "spec")?;
-    let metadata = metadata?;
-    reader.metadata(metadata, &["name"]);
-    reader.known(
-        spec,
-        "spec",
-        &["waves", "onStop", "interleave", "urgent", "drainTimeout"],
-    );
+    let keys = ["waves", "onStop", "interleave", "urgent", "drainTimeout"];
+    let (metadata, spec) = reader.sections(document, &["name"], &keys)?;
     let name = reader.text(metadata, "metadata", "name")?;
     if let Err(error) = check_name("plan", &name) {
         reader.mistake_in("metadata.name", error.to_string());

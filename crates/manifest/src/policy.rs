@@ -14,32 +14,16 @@ use super::{exceptions, leak_tests, rules};
 const ENTRIES_MAX: usize = 256;
 
 pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
-    let metadata = reader.field(document, "", "metadata");
-    let spec = reader.field(document, "", "spec")?;
-    let metadata = metadata?;
-    reader.metadata(metadata, &["name", "owner"]);
-    reader.known(
-        spec,
-        "spec",
-        &[
-            "mode",
-            "rules",
-            "destinations",
-            "unknownDestinations",
-            "tests",
-            "exceptions",
-        ],
-    );
-    let mode = reader.optional(spec, "spec", "mode");
-    if let Some(other) = mode
-        .as_ref()
-        .filter(|it| !["warn", "enforce"].contains(&it.as_str()))
-    {
-        reader.mistake(
-            "spec.mode",
-            format!("is `{other}`: use `warn` or `enforce`"),
-        );
-    }
+    let keys = [
+        "mode",
+        "rules",
+        "destinations",
+        "unknownDestinations",
+        "tests",
+        "exceptions",
+    ];
+    let (metadata, spec) = reader.sections(document, &["name", "owner"], &keys)?;
+    let mode = reader.either(spec, "spec", "mode", ["warn", "enforce"]);
     let rules = reader.list(spec, "spec", "rules").iter().enumerate();
     let rules =
         rules.filter_map(|(at, it)| rules::policy(it, &format!("spec.rules[{at}]"), reader));
@@ -92,19 +76,12 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
 }
 
 fn refuses_unknown(spec: &Map, reader: &mut Reader) -> bool {
-    let choice = reader.optional(spec, "spec", "unknownDestinations");
-    match choice.as_deref() {
-        Some("warn" | "refuse") if !spec.contains_key("destinations") => {
-            reader.mistake(
-                "spec.unknownDestinations",
-                "has no effect without spec.destinations",
-            );
-        }
-        None | Some("warn" | "refuse") => {}
-        Some(other) => reader.mistake(
+    let choice = reader.either(spec, "spec", "unknownDestinations", ["warn", "refuse"]);
+    if matches!(choice.as_deref(), Some("warn" | "refuse")) && !spec.contains_key("destinations") {
+        reader.mistake(
             "spec.unknownDestinations",
-            format!("is `{other}`: use `warn` or `refuse`"),
-        ),
+            "has no effect without spec.destinations",
+        );
     }
     spec.contains_key("destinations") && choice.as_deref() != Some("warn")
 }

@@ -70,13 +70,22 @@ impl Reader {
         }
     }
 
-    /// Checks the keys of `metadata`. Labels and annotations, which Kustomize and Helm add, are accepted and not stored.
-    pub fn metadata(&mut self, metadata: &Map, keys: &[&str]) {
-        self.known(
-            metadata,
-            "metadata",
-            &[keys, &["labels", "annotations"]].concat(),
-        );
+    /// A document's `metadata` and `spec`, with their keys checked. Labels and annotations, which Kustomize and Helm add, are accepted
+    /// and not stored.
+    pub fn sections<'v>(
+        &mut self,
+        document: &'v Map,
+        metadata_keys: &[&str],
+        spec_keys: &[&str],
+    ) -> Option<(&'v Map, &'v Map)> {
+        let metadata = self.field(document, "", "metadata");
+        let spec = self.field(document, "", "spec")?;
+        let metadata = metadata?;
+
+        let metadata_keys = [metadata_keys, &["labels", "annotations"]].concat();
+        self.known(metadata, "metadata", &metadata_keys);
+        self.known(spec, "spec", spec_keys);
+        Some((metadata, spec))
     }
 
     /// A map under a key.
@@ -102,16 +111,20 @@ impl Reader {
     /// A text that may be absent.
     pub fn optional(&mut self, map: &Map, at: &str, key: &str) -> Option<String> {
         match map.get(key)? {
-            Value::String(text) => Some(text.clone()),
             Value::Int(number) => Some(number.to_string()),
-            other => {
-                self.mistake(
-                    join(at, key),
-                    format!("is {}: expected a string", other.kind()),
-                );
-                None
-            }
+            other => self.word(other, &join(at, key)),
         }
+    }
+
+    /// A text that may be absent, and is otherwise one of two words.
+    pub fn either(&mut self, map: &Map, at: &str, key: &str, words: [&str; 2]) -> Option<String> {
+        let text = self.optional(map, at, key)?;
+        if !words.contains(&text.as_str()) {
+            let [one, other] = words;
+            let what = format!("is `{text}`: use `{one}` or `{other}`");
+            self.mistake(join(at, key), what);
+        }
+        Some(text)
     }
 
     /// An element of a list that is a text.

@@ -11,7 +11,7 @@ use otelconfig::family::check_name;
 use otelconfig::value::{Map, Value};
 use primitives::selector::Version;
 
-use super::fields::{map, text, texts};
+use super::fields::{given, map, shown, text, texts};
 use super::overlay::min_version;
 use super::reader::Reader;
 use super::{Manifest, duration_text};
@@ -262,20 +262,13 @@ pub(super) fn write(sensitive: &Sensitive, overlay: &Overlay) -> Value {
     let mut fields = map([("action", text(sensitive.action())), ("patterns", patterns)]);
     fields.extend(rules::write(&sensitive.rules));
     let sample = Some(sensitive.sample_percent).filter(|it| *it < 100);
-    fields.extend(sample.map(|it| ("sample".to_owned(), format!("{it}%").into())));
     let interval = sensitive.interval_ms.map(duration_text);
-    fields.extend(interval.map(|it| ("interval".to_owned(), it.into())));
-    fields.extend(
-        overlay
-            .tolerance()
-            .map(|it| ("tolerance".to_owned(), it.into())),
-    );
-    fields.extend(
-        overlay
-            .min_version
-            .iter()
-            .map(|it| ("minVersion".to_owned(), it.to_string().into())),
-    );
+    fields.extend(given([
+        ("sample", sample.map(|it| format!("{it}%").into())),
+        ("interval", interval.map(Value::from)),
+        ("tolerance", overlay.tolerance().map(Value::from)),
+        ("minVersion", overlay.min_version.as_ref().map(shown)),
+    ]));
     Value::Map(fields)
 }
 

@@ -2,6 +2,7 @@
 
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
+use itertools::Itertools;
 use otelconfig::judge::components;
 use otelconfig::value::Value;
 
@@ -45,7 +46,7 @@ pub fn versions_text(policy: &versions::Policy) -> String {
         below.as_ref().map(|version| format!("below {version}")),
         behind_max.map(|max| format!("at most {max} releases behind the newest")),
     ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    parts.into_iter().flatten().join(", ")
 }
 
 fn parts(settings: &Settings) -> [(&'static str, String); 7] {
@@ -88,21 +89,20 @@ fn or_default(value: Option<Value>) -> String {
 
 /// Lists the settings on one line. `identity`, `telemetry` and `durability` appear only if they are set.
 pub fn settings_text(settings: &Settings) -> String {
-    let parts = parts(settings)
+    parts(settings)
         .into_iter()
-        .filter(|(_, value)| value != DEFAULT);
-    let parts: Vec<_> = parts.map(|(key, value)| format!("{key} {value}")).collect();
-    parts.join(", ")
+        .filter(|(_, value)| value != DEFAULT)
+        .map(|(key, value)| format!("{key} {value}"))
+        .join(", ")
 }
 
 /// `owner change auto instead of ask`; empty: nothing changes.
 pub fn settings_change(before: &Settings, after: &Settings) -> String {
     let (before, after) = (parts(before), parts(after));
     let both = before.into_iter().zip(after);
-    let changes = both
-        .filter(|((_, before), (_, after))| before != after)
-        .map(|((key, before), (_, after))| format!("{key} {after} instead of {before}"));
-    changes.collect::<Vec<_>>().join(", ")
+    both.filter(|((_, before), (_, after))| before != after)
+        .map(|((key, before), (_, after))| format!("{key} {after} instead of {before}"))
+        .join(", ")
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub use secrets::{hide_in_revision, hide_in_spec, secret_warning, secrets};
 pub use upload::read_upload;
 
 use super::Mistake;
-use super::fields::{map, text};
+use super::fields::{given, text};
 use super::reader::Reader;
 
 const AT: &str = "spec.variables";
@@ -415,17 +415,11 @@ pub(super) fn write(variables: &Variables) -> Value {
         .rows
         .iter()
         .map(|(key, values)| (key.clone(), row(values)));
-    let mut fields = map([
-        ("by", text(&variables.by)),
-        ("values", Value::Map(rows.collect())),
-    ]);
-    fields.extend(
-        variables
-            .default
-            .iter()
-            .map(|it| ("default".to_owned(), row(it))),
-    );
-    Value::Map(fields)
+    Value::Map(given([
+        ("by", Some(text(&variables.by))),
+        ("values", Some(Value::Map(rows.collect()))),
+        ("default", variables.default.as_ref().map(row)),
+    ]))
 }
 
 /// With secrets: see [`hide_in_revision`].

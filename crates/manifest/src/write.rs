@@ -18,7 +18,7 @@ use otelconfig::read::host::LocalConfig;
 use otelconfig::value::{Map, Value};
 
 use super::config_files::CONFIG_NAME;
-use super::fields::{map, text, texts};
+use super::fields::{given, list, map, shown, text, texts};
 use super::plan::size_text;
 use super::{FamilySpec, Manifest, duration_text, local_config};
 use state::control::{BUDGET_KEY, Settings};
@@ -119,20 +119,15 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
             role(name, &authored, files.as_deref_mut())
         })
         .collect();
-    let mut fields = map([("roles", Value::List(roles))]);
-    if *precedence != 0 {
-        fields.insert("precedence".to_owned(), Value::Int(*precedence));
-    }
-    if let Some(variables) = variables {
-        fields.insert("variables".to_owned(), super::variables::write(variables));
-    }
-    if !policies.is_empty() {
-        let policies = policies.iter().map(policy).collect();
-        fields.insert("policies".to_owned(), Value::List(policies));
-    }
-    if *approvals > 0 {
-        fields.insert("approvals".to_owned(), Value::Int(i64::from(*approvals)));
-    }
+    let precedence = (*precedence != 0).then_some(Value::Int(*precedence));
+    let approvals = (*approvals > 0).then(|| count(u64::from(*approvals)));
+    let mut fields = given([
+        ("roles", Some(Value::List(roles))),
+        ("precedence", precedence),
+        ("variables", variables.as_ref().map(super::variables::write)),
+        ("policies", list(policies.iter().map(policy))),
+        ("approvals", approvals),
+    ]);
     fields.extend(super::leak_tests::write(tests));
     fields.extend(settings_fields(settings));
     fields
@@ -150,37 +145,27 @@ fn settings_fields(settings: &Settings) -> Map {
         may_drop,
         declined,
     } = settings;
-    let mut fields = Map::from_iter(super::drops::write(&may_drop.0));
     let telemetry = super::telemetry::write(telemetry.as_deref(), *declined);
-    fields.extend(telemetry.map(|it| ("telemetry".to_owned(), it)));
     let durability = super::durability::write(durability.as_ref(), *declined);
-    fields.extend(durability.map(|it| ("durability".to_owned(), it)));
-    if *owner_change == OwnerChange::Auto {
-        fields.insert("ownerChange".to_owned(), text("auto"));
-    }
-    if *drift == drift::Policy::ReOffer {
-        fields.insert("drift".to_owned(), text("re-offer"));
-    }
-    if *missing == components::Policy::Block {
-        fields.insert("missingComponents".to_owned(), text("block"));
-    }
-    if !identity.is_empty() {
-        let keys = identity.iter().map(|key| text(key)).collect();
-        fields.insert("identity".to_owned(), Value::List(keys));
-    }
-    let mut range = Map::new();
-    let ends = [("from", &versions.from), ("below", &versions.below)];
-    for (key, version) in ends {
-        if let Some(version) = version {
-            range.insert(key.to_owned(), text(&version.to_string()));
-        }
-    }
-    if let Some(behind) = versions.behind_max {
-        range.insert("behind".to_owned(), count(behind));
-    }
-    if !range.is_empty() {
-        fields.insert("versions".to_owned(), Value::Map(range));
-    }
+    let owner_change = (*owner_change == OwnerChange::Auto).then(|| text("auto"));
+    let drift = (*drift == drift::Policy::ReOffer).then(|| text("re-offer"));
+    let missing = (*missing == components::Policy::Block).then(|| text("block"));
+    let range = given([
+        ("from", versions.from.as_ref().map(shown)),
+        ("below", versions.below.as_ref().map(shown)),
+        ("behind", versions.behind_max.map(count)),
+    ]);
+
+    let mut fields = given([
+        ("telemetry", telemetry),
+        ("durability", durability),
+        ("ownerChange", owner_change),
+        ("drift", drift),
+        ("missingComponents", missing),
+        ("versions", (!range.is_empty()).then_some(Value::Map(range))),
+    ]);
+    fields.extend(texts("identity", identity));
+    fields.extend(super::drops::write(&may_drop.0));
     fields
 }
 
@@ -198,14 +183,8 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         extras: _,
     } = role;
     let config = &addon::with(&super::collector::unmarked(role), &[]);
-    let mut fields = map([
-        ("name", text(name)),
-        ("selector", text(&selector.to_string())),
-    ]);
-    if !after.is_empty() {
-        let after = after.iter().map(|role| text(role)).collect();
-        fields.insert("after".to_owned(), Value::List(after));
-    }
+    let mut fields = map([("name", text(name)), ("selector", shown(selector))]);
+    fields.extend(texts("after", after));
     fields.extend(texts("featureGates", feature_gates));
     if mode == LocalConfig::Replace || local_config::replaces_by_default(role) {
         fields.insert(local_config::KEY.to_owned(), text(mode.name()));
@@ -235,7 +214,7 @@ fn addon_list(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
     for addon in &role.addons {
         let mut fields = map([
             ("name", text(&addon.name)),
-            ("selector", text(&addon.selector.to_string())),
+            ("selector", shown(&addon.selector)),
         ]);
         fields.extend(super::addons::follows::write(&addon.follows));
         let file = role.config.get(&File::Config.of(&addon.name));
@@ -282,15 +261,12 @@ pub(super) fn policy(policy: &Policy) -> Value {
             ("require", fields)
         }
         Rule::ForbidComponent { kind, component } => {
-            let kind = text(&kind.to_string());
-            (
-                "forbid",
-                map([("kind", kind), ("component", text(component))]),
-            )
+            let fields = map([("kind", shown(kind)), ("component", text(component))]);
+            ("forbid", fields)
         }
     };
-    let only = only.as_ref().map(|only| text(&only.to_string()));
-    given([(key, Some(Value::Map(rule))), ("where", only)])
+    let only = only.as_ref().map(shown);
+    Value::Map(given([(key, Some(Value::Map(rule))), ("where", only)]))
 }
 
 fn plan(spec: &PlanSpec) -> Map {
@@ -302,25 +278,21 @@ fn plan(spec: &PlanSpec) -> Map {
         drain_timeout_ms,
     } = spec;
     let waves = waves.iter().map(wave).collect();
-    let mut fields = map([("waves", Value::List(waves))]);
+    let drain_timeout = drain_timeout_ms.map(duration_text);
+
     let on_stop = match on_stop {
         OnStop::Default => None,
         OnStop::Hold => Some("hold"),
         OnStop::RollBackWave => Some("roll back the wave"),
         OnStop::RollBackAll => Some("roll back all"),
     };
-    if let Some(on_stop) = on_stop {
-        fields.insert("onStop".to_owned(), text(on_stop));
-    }
-    if let Some(ms) = drain_timeout_ms {
-        fields.insert("drainTimeout".to_owned(), text(&duration_text(*ms)));
-    }
-    for (key, flag) in [("interleave", *interleave), ("urgent", *urgent)] {
-        if flag {
-            fields.insert(key.to_owned(), Value::Bool(true));
-        }
-    }
-    fields
+    given([
+        ("waves", Some(Value::List(waves))),
+        ("onStop", on_stop.map(text)),
+        ("drainTimeout", drain_timeout.map(Value::from)),
+        ("interleave", interleave.then_some(Value::Bool(true))),
+        ("urgent", urgent.then_some(Value::Bool(true))),
+    ])
 }
 
 fn wave(wave: &WaveSpec) -> Value {
@@ -337,15 +309,12 @@ fn wave(wave: &WaveSpec) -> Value {
         group_by,
     } = wave;
     let duration = |ms: u64| (ms > 0).then(|| text(&duration_text(ms)));
-    let selector = selector
-        .as_ref()
-        .map(|selector| text(&selector.to_string()));
     let max_in_flight = (*max_in_flight > 0).then(|| Value::Int(i64::from(*max_in_flight)));
     let gate = (*gate != Gate::default()).then(|| gate_fields(gate));
     let fields = [
         ("size", Some(size_value(*size))),
         ("groupBy", group_by.as_deref().map(text)),
-        ("selector", selector),
+        ("selector", selector.as_ref().map(shown)),
         ("zone", zone.as_deref().map(text)),
         ("soak", duration(*soak_ms)),
         ("maxInFlight", max_in_flight),
@@ -354,7 +323,7 @@ fn wave(wave: &WaveSpec) -> Value {
         ("deadline", deadline_ms.and_then(duration)),
         ("gate", gate),
     ];
-    given(fields)
+    Value::Map(given(fields))
 }
 
 fn gate_fields(gate: &Gate) -> Value {
@@ -368,12 +337,12 @@ fn gate_fields(gate: &Gate) -> Value {
     let success = (*success != default.success).then(|| size_value(Size::Percent(*success)));
     let min_sample = (*min_sample != default.min_sample).then(|| count(*min_sample));
     let checks = (*checks != default.checks).then(|| checks.iter().map(check).collect());
-    given([
+    Value::Map(given([
         ("success", success),
         ("maxFailures", max_failures.map(size_value)),
         ("minSample", min_sample),
         ("checks", checks.map(Value::List)),
-    ])
+    ]))
 }
 
 fn check(spec: &CheckSpec) -> Value {
@@ -387,7 +356,7 @@ fn check(spec: &CheckSpec) -> Value {
         word => ("check", word.name()),
     };
     let observe = observe.then_some(Value::Bool(true));
-    given([(key, Some(text(asked))), ("observe", observe)])
+    Value::Map(given([(key, Some(text(asked))), ("observe", observe)]))
 }
 
 fn budget(budget: &Budget) -> Map {
@@ -412,11 +381,4 @@ fn size_value(size: Size) -> Value {
 
 fn count(number: u64) -> Value {
     Value::Int(i64::try_from(number).unwrap_or(i64::MAX))
-}
-
-/// Only the fields that are there.
-fn given<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
-    let fields = fields.into_iter();
-    let given = fields.filter_map(|(key, value)| Some((key.to_owned(), value?)));
-    Value::Map(given.collect())
 }

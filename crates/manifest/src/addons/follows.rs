@@ -6,7 +6,6 @@ use otelconfig::family::{ConfigFile, Role};
 use otelconfig::value::{Map, Value};
 use state::partition::merged_config;
 
-use crate::config_files::CONTENT_TYPE;
 use crate::reader::{Reader, join};
 
 /// Delivery hashes cover it.
@@ -87,10 +86,10 @@ pub fn connect(role: &mut Role, written: &Map, at: &str, is_durable: bool, reade
 
         match addon.follows.connect(&of_role, &own, is_durable) {
             Ok(lists) => {
-                let file = ConfigFile {
-                    body: format!("{HEADER}{}", proto::yaml::to_yaml(&Value::Map(lists))),
-                    content_type: CONTENT_TYPE.to_owned(),
-                };
+                let file = ConfigFile::yaml(format!(
+                    "{HEADER}{}",
+                    proto::yaml::to_yaml(&Value::Map(lists))
+                ));
                 role.config.insert(File::Connection.of(&addon.name), file);
             }
             Err(why) => {

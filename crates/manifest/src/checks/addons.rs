@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use otelconfig::add::addon::{self, Addon, File};
-use otelconfig::add::variables::{Values, Variables, substitute};
+use otelconfig::add::variables::{Values, Variables};
 use otelconfig::family::Role;
 use otelconfig::judge::validate::{Finding, Severity, validate};
 use otelconfig::read::merge::{expand, merge};
 use otelconfig::read::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
 
-use super::by_row;
+use super::{by_row, rendered};
 
 /// `bodies` are the parsed files of the role's config.
 pub(super) fn check(
@@ -129,8 +129,4 @@ fn dependencies(
         }
     }
     found
-}
-
-fn rendered(body: &Value, values: Option<&Values>) -> Value {
-    values.map_or_else(|| body.clone(), |values| substitute(body, values))
 }

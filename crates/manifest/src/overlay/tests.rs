@@ -3,7 +3,6 @@ use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use state::partition::merged_config;
 
 use super::*;
-use crate::config_files::CONTENT_TYPE;
 use crate::{inline, parse};
 
 const MASK: &str = "processors: {redaction/mask: {allow_all_keys: true}}";
@@ -35,7 +34,7 @@ fn role(files: &[(&str, &str)]) -> Role {
             name.to_string(),
             ConfigFile {
                 body: body.to_string(),
-                content_type: CONTENT_TYPE.into(),
+                content_type: "text/yaml".into(),
             },
         )
     };

@@ -25,10 +25,7 @@ pub fn read_upload(request: api::ParseValuesRequest) -> Result<api::ParseValuesR
         .iter()
         .find_map(|it| Some((it, it.at(&["spec", "variables", "by"])?.as_str()?)));
     let (family, by) = family.ok_or("the manifest has no spec.variables.by: add it")?;
-    let roles = family
-        .at(&["spec", "roles"])
-        .and_then(Value::as_list)
-        .unwrap_or_default();
+    let roles = family.list_at(&["spec", "roles"]);
     let config = |role: &Value| {
         body(
             role.as_map()?,
