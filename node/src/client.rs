@@ -8,6 +8,6 @@ mod summaries;
 mod transport;
 
 pub(crate) use group::export;
-pub use group::{GroupClient, ReadAudit, is_wanted, is_within};
+pub use group::{ReadAudit, is_wanted, is_within};
 pub use routes::Routes;
 pub(crate) use transport::Peers;

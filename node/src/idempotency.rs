@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use partition::chain;
+use partition::ledger::Fatal;
 use partition::ledger::{View, delete, entry, table};
 use proto::store::{RequestBinding, Write};
 
@@ -20,12 +21,7 @@ pub(crate) async fn prune(node: Arc<Node>) {
     }
     let ledger = node.control_ledger.clone();
     let found = partition::runtime::unblock(move || surplus(&ledger.view()?, KEPT)).await;
-    match found.unwrap_or_else(|error| {
-        Err(partition::ledger::Fatal::because(
-            "scan idempotency keys",
-            error,
-        ))
-    }) {
+    match found.unwrap_or_else(|error| Err(Fatal::because("scan idempotency keys", error))) {
         Ok(writes) => {
             for writes in writes.chunks(PRUNED_AT_ONCE) {
                 remove(&node, writes.to_vec()).await;
@@ -36,7 +32,7 @@ pub(crate) async fn prune(node: Arc<Node>) {
 }
 
 /// The deletions that leave only the newest `kept` bindings.
-pub fn surplus(view: &View, kept: usize) -> Result<Vec<Write>, partition::ledger::Fatal> {
+pub fn surplus(view: &View, kept: usize) -> Result<Vec<Write>, Fatal> {
     let mut all: Vec<_> = view
         .scan::<RequestBinding>(table::REQUEST, &[])
         .collect::<Result<_, _>>()?;

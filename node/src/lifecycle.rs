@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use crate::client::Peers;
 use crate::gateways::Gateways;
 use crate::ledger::Replica;
-use crate::local::{Compared, Node};
+use crate::local::Node;
 use crate::otelcol::{self, Otelcol};
 use crate::peers::{Cluster, RaftTransport};
 use crate::replicas::Replicas;
@@ -150,7 +150,7 @@ impl Node {
             replicas: peers.replicas.clone(),
             cluster: config.cluster,
             gateways: Gateways::default(),
-            compared: Compared::default(),
+            compared: Default::default(),
             leak_scan: Default::default(),
             throughput_history: Default::default(),
             routes: peers.routes.clone(),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use control::Context;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use partition::Partition;
 use partition::control::ControlMirror;
 use partition::runtime::Instant;
@@ -43,8 +43,8 @@ pub struct Node {
     /// `None` for a single server.
     pub cluster: Option<Arc<Cluster>>,
     pub(crate) gateways: Gateways,
-    /// Results of checking that the replicas of each group led here hold the same data.
-    pub(crate) compared: Compared,
+    /// For each group led here, the last log index at which all reachable replicas were found to be identical.
+    pub(crate) compared: Mutex<BTreeMap<u32, u64>>,
     /// On the control leader, while an overlay counts sensitive data.
     pub(crate) leak_scan: Mutex<Option<Arc<LeakScan>>>,
     /// Filled while this node is the control leader.
@@ -91,21 +91,6 @@ pub struct LeakScan {
 pub(crate) struct Totals {
     pub forbidden: Counter,
     pub unauthenticated: Counter,
-}
-
-/// For each group, the last log index at which all reachable replicas were found to be identical.
-#[derive(Default)]
-pub struct Compared(Mutex<BTreeMap<u32, u64>>);
-
-impl Compared {
-    /// Returns 0 before the first successful comparison.
-    pub fn same_at(&self, group: u32) -> u64 {
-        self.lock().get(&group).copied().unwrap_or(0)
-    }
-
-    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, u64>> {
-        self.0.lock()
-    }
 }
 
 impl std::ops::Deref for Node {

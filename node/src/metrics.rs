@@ -49,7 +49,7 @@ pub struct Metrics {
     pub connections: Gauge,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Known {
     /// None until it runs; then everything is 0 or not there.
     node: Weak<Node>,
@@ -62,14 +62,11 @@ struct Known {
 /// Everything at one moment.
 #[derive(Default)]
 struct Seen {
-    agents: BTreeMap<&'static str, u64>,
-    deliveries: Option<Deliveries>,
-    rollouts: BTreeMap<&'static str, u64>,
-    governance: Governance,
+    known: Known,
     denied: crate::local::Totals,
     waiting: BTreeMap<&'static str, u64>,
     groups: Vec<OneGroup>,
-    partitions: Vec<OnePartition>,
+    partitions: Vec<Arc<Partition>>,
     disk: DiskUse,
     upkeep: upkeep::Upkeep,
     streams: Streams,
@@ -89,19 +86,6 @@ struct OneGroup {
     counts: GroupCounts,
     differing: usize,
     disputed: usize,
-}
-
-struct OnePartition {
-    name: String,
-    leads: bool,
-    lease: bool,
-    evidence_age_ms: u64,
-    recalls: (u64, u64),
-    registrations_shed: u64,
-    postponed_full_state_requests: u64,
-    quota_usage: Option<QuotaUsage>,
-    usage_agents: usize,
-    samples: Recorded,
 }
 
 // === impl Metrics ===
@@ -162,25 +146,11 @@ impl Metrics {
     }
 
     fn look(&self) -> Seen {
-        let (node, agents, deliveries, rollouts, governance) = {
-            let known = self.known.lock();
-            let (agents, rollouts) = (known.agents.clone(), known.rollouts.clone());
-            let governance = known.governance.clone();
-            (
-                known.node.upgrade(),
-                agents,
-                known.deliveries,
-                rollouts,
-                governance,
-            )
-        };
+        let known = self.known.lock().clone();
         // After its end the last look at the fleet still stands: what is exported last must not say that nobody is there.
-        let Some(node) = node else {
+        let Some(node) = known.node.upgrade() else {
             return Seen {
-                agents,
-                deliveries,
-                rollouts,
-                governance,
+                known,
                 ..Seen::default()
             };
         };
@@ -189,10 +159,7 @@ impl Metrics {
             controller.steps.entry(step).or_default();
         }
         Seen {
-            agents,
-            deliveries,
-            rollouts,
-            governance,
+            known,
             denied: node.denied.clone(),
             // Of another node's rollouts this one may remember what they waited for once.
             waiting: match node.leads() {
@@ -203,7 +170,7 @@ impl Metrics {
                 .group_ids()
                 .filter_map(|id| OneGroup::of(&node, GroupId(id)))
                 .collect(),
-            partitions: node.hosted().iter().map(|p| OnePartition::of(p)).collect(),
+            partitions: node.hosted(),
             disk: node.disk_use(),
             upkeep: upkeep::Upkeep::of(&node),
             streams: node.gateways.streams(),
@@ -229,7 +196,7 @@ impl Collector for Metrics {
         let mut print = Printer(encoder);
         let seen = self.look();
         seen.fleet(&mut print)?;
-        seen.governance.print(&mut print)?;
+        seen.known.governance.print(&mut print)?;
         seen.denials(&mut print)?;
         seen.groups(&mut print)?;
         seen.snapshots(&mut print)?;
@@ -260,25 +227,9 @@ impl OneGroup {
             disputed,
         })
     }
-}
 
-// === impl OnePartition ===
-
-impl OnePartition {
-    fn of(partition: &Partition) -> Self {
-        let (usage_agents, samples) = partition.usages().counts();
-        OnePartition {
-            name: partition.ledger.name().to_owned(),
-            leads: partition.leads(),
-            lease: partition.has_lease(),
-            evidence_age_ms: partition.evidence_age_ms(),
-            recalls: partition.recalls(),
-            registrations_shed: partition.registrations_shed(),
-            postponed_full_state_requests: partition.postponed_full_state_requests(),
-            quota_usage: partition.quota_usage(),
-            usage_agents,
-            samples,
-        }
+    fn label(&self) -> [(&'static str, String); 1] {
+        [("group", self.name.clone())]
     }
 }
 
@@ -286,30 +237,26 @@ impl OnePartition {
 
 impl Seen {
     fn fleet(&self, print: &mut Printer<'_>) -> fmt::Result {
+        let deliveries = self.known.deliveries.iter().flat_map(|it| it.states());
         print.gauges(
             "muster_agents",
             "Agents by link state: connected, lost, left",
-            self.agents
-                .iter()
-                .map(|(state, n)| ([("state", *state)], *n)),
+            labelled("state", &self.known.agents),
         )?;
         print.gauges(
             "muster_agents_delivery",
             "Connected agents by the delivery status of their telemetry",
-            (self.deliveries.into_iter().flat_map(Deliveries::states))
-                .map(|(state, n)| ([("state", state.name().replace(' ', "_"))], n)),
+            deliveries.map(|(state, n)| ([("state", state.name().replace(' ', "_"))], n)),
         )?;
         print.gauges(
             "muster_rollouts",
             "Rollouts by state",
-            self.rollouts
-                .iter()
-                .map(|(state, n)| ([("state", *state)], *n)),
+            labelled("state", &self.known.rollouts),
         )?;
         print.gauges(
             "muster_rollouts_waiting",
             "Open rollouts by wait reason, on the control leader",
-            self.waiting.iter().map(|(what, n)| ([("for", *what)], *n)),
+            labelled("for", &self.waiting),
         )
     }
 
@@ -326,22 +273,21 @@ impl Seen {
     }
 
     fn usage(&self, print: &mut Printer<'_>) -> fmt::Result {
-        let sum = |count: fn(&OnePartition) -> u64| self.partitions.iter().map(count).sum::<u64>();
+        let (agents, samples): (Vec<_>, Vec<_>) = self
+            .partitions
+            .iter()
+            .map(|it| it.usages().counts())
+            .unzip();
+        let sum = |count: fn(&Recorded) -> u64| samples.iter().map(count).sum::<u64>();
         print.gauge(
             "muster_usage_agents",
             "Agents whose own metrics are in memory",
-            sum(|partition| partition.usage_agents as u64),
+            agents.iter().sum::<usize>(),
         )?;
         let outcomes = [
-            ("accepted", sum(|partition| partition.samples.accepted)),
-            (
-                "unknown_agent",
-                sum(|partition| partition.samples.unknown_agent),
-            ),
-            (
-                "wrong_token",
-                sum(|partition| partition.samples.wrong_token),
-            ),
+            ("accepted", sum(|it| it.accepted)),
+            ("unknown_agent", sum(|it| it.unknown_agent)),
+            ("wrong_token", sum(|it| it.wrong_token)),
         ];
         print.counters(
             "muster_usage_samples",
@@ -352,9 +298,9 @@ impl Seen {
 
     fn groups(&self, print: &mut Printer<'_>) -> fmt::Result {
         let each = |value: fn(&GroupStatus) -> u64| {
-            let of =
-                move |group: &OneGroup| ([("group", group.name.clone())], value(&group.status));
-            self.groups.iter().map(of)
+            self.groups
+                .iter()
+                .map(move |it| (it.label(), value(&it.status)))
         };
         print.gauges(
             "muster_group_leads",
@@ -374,16 +320,12 @@ impl Seen {
         print.gauges(
             "muster_group_replicas_differing",
             "Replicas that were found to differ from the others",
-            self.groups
-                .iter()
-                .map(|group| ([("group", group.name.clone())], group.differing)),
+            self.groups.iter().map(|it| (it.label(), it.differing)),
         )?;
         print.gauges(
             "muster_group_replicas_disputed",
             "Replicas that differ, with no majority to say which is right",
-            self.groups
-                .iter()
-                .map(|group| ([("group", group.name.clone())], group.disputed)),
+            self.groups.iter().map(|it| (it.label(), it.disputed)),
         )?;
         print.gauges(
             "muster_group_term",
@@ -415,7 +357,7 @@ impl Seen {
             "Time since the group's leader last had contact with a quorum",
             self.groups.iter().filter_map(|group| {
                 let silent = quorum_silence(group.progress.as_deref()?)?;
-                Some(([("group", group.name.clone())], silent.as_secs_f64()))
+                Some((group.label(), silent.as_secs_f64()))
             }),
         )?;
         print.gauges(
@@ -502,46 +444,50 @@ impl Seen {
     }
 
     fn partitions(&self, print: &mut Printer<'_>) -> fmt::Result {
-        let led = || self.partitions.iter().filter(|partition| partition.leads);
+        let led = || self.partitions.iter().filter(|partition| partition.leads());
+        let quotas = self
+            .partitions
+            .iter()
+            .filter_map(|p| Some((label(p), p.quota_usage()?)));
+        let quotas: Vec<_> = quotas.collect();
         let quota_usage = |value: fn(&QuotaUsage) -> u64| {
-            self.partitions.iter().filter_map(move |partition| {
-                let quota_usage = partition.quota_usage.as_ref()?;
-                Some((partition.label(), value(quota_usage)))
-            })
+            quotas
+                .iter()
+                .map(move |(label, it)| (label.clone(), value(it)))
         };
         print.gauges(
             "muster_partition_evidence_age_seconds",
             "Age of this node's view of a partition's agents",
             self.partitions
                 .iter()
-                .map(|p| (p.label(), seconds(p.evidence_age_ms))),
+                .map(|p| (label(p), seconds(p.evidence_age_ms()))),
         )?;
         print.gauges(
             "muster_partition_may_offer",
             "Whether the partition's leader has a confirmed desired-state snapshot, on that leader",
-            led().map(|p| (p.label(), u64::from(p.lease))),
+            led().map(|p| (label(p), u64::from(p.has_lease()))),
         )?;
         print.counters(
             "muster_partition_recalls",
             "Sessions requested from other gateways",
-            self.partitions.iter().map(|p| (p.label(), p.recalls.0)),
+            self.partitions.iter().map(|p| (label(p), p.recalls().0)),
         )?;
         print.counters(
             "muster_partition_recalls_unanswered",
             "Sessions that no gateway supplied in time, causing a full state request",
-            self.partitions.iter().map(|p| (p.label(), p.recalls.1)),
+            self.partitions.iter().map(|p| (label(p), p.recalls().1)),
         )?;
         print.counters(
             "muster_partition_registrations_shed",
             "Reports of unknown agents refused under load",
             self.partitions
                 .iter()
-                .map(|p| (p.label(), p.registrations_shed)),
+                .map(|p| (label(p), p.registrations_shed())),
         )?;
         print.gauges(
             "muster_partition_full_state_waiting_agents",
             "Agents queued for a full state request after a lost message, on the leader",
-            led().map(|p| (p.label(), p.postponed_full_state_requests)),
+            led().map(|p| (label(p), p.postponed_full_state_requests())),
         )?;
         print.gauges(
             "muster_quota_agents",
@@ -634,8 +580,8 @@ impl Seen {
             "muster_controller_unread",
             "Reconcile passes in which the partition could not be read: gates that need it are inconclusive",
             self.partitions.iter().map(|p| {
-                let unread = counts.unread.get(&p.name).copied().unwrap_or(0);
-                (p.label(), unread)
+                let unread = counts.unread.get(p.ledger.name()).copied().unwrap_or(0);
+                (label(p), unread)
             }),
         )?;
         print.counter(
@@ -662,9 +608,7 @@ impl Seen {
         print.gauges(
             "muster_checks",
             "Active external checks, by their latest result",
-            self.answers
-                .iter()
-                .map(|(answer, n)| ([("answer", *answer)], *n)),
+            labelled("answer", &self.answers),
         )?;
         print.gauge(
             "muster_checks_asking",
@@ -682,7 +626,7 @@ impl Seen {
         &self,
         value: fn(&GroupCounts) -> u64,
     ) -> impl Iterator<Item = ([(&'static str, String); 1], u64)> {
-        let of = move |group: &OneGroup| ([("group", group.name.clone())], value(&group.counts));
+        let of = move |group: &OneGroup| (group.label(), value(&group.counts));
         self.groups.iter().map(of)
     }
 
@@ -699,10 +643,15 @@ impl Seen {
     }
 }
 
-impl OnePartition {
-    fn label(&self) -> [(&'static str, String); 1] {
-        [("group", self.name.clone())]
-    }
+fn label(partition: &Partition) -> [(&'static str, String); 1] {
+    [("group", partition.ledger.name().to_owned())]
+}
+
+fn labelled(
+    label: &'static str,
+    counts: &BTreeMap<&'static str, u64>,
+) -> impl Iterator<Item = ([(&'static str, &'static str); 1], u64)> {
+    counts.iter().map(move |(value, n)| ([(label, *value)], *n))
 }
 
 fn seconds(ms: u64) -> f64 {
@@ -714,19 +663,16 @@ struct Printer<'a>(DescriptorEncoder<'a>);
 
 impl Printer<'_> {
     fn gauge<V: EncodeGaugeValue>(&mut self, name: &str, help: &str, value: V) -> fmt::Result {
-        let value = ConstGauge::new(value);
-        let to = self
-            .0
-            .encode_descriptor(name, help, None, value.metric_type())?;
-        value.encode(to)
+        self.single(name, help, ConstGauge::new(value))
     }
 
     fn counter<V: EncodeCounterValue>(&mut self, name: &str, help: &str, value: V) -> fmt::Result {
-        let value = ConstCounter::new(value);
-        let to = self
-            .0
-            .encode_descriptor(name, help, None, value.metric_type())?;
-        value.encode(to)
+        self.single(name, help, ConstCounter::new(value))
+    }
+
+    fn single(&mut self, name: &str, help: &str, value: impl EncodeMetric) -> fmt::Result {
+        let kind = value.metric_type();
+        value.encode(self.0.encode_descriptor(name, help, None, kind)?)
     }
 
     fn gauges<L: EncodeLabelSet, V: EncodeGaugeValue>(
@@ -735,11 +681,8 @@ impl Printer<'_> {
         help: &str,
         samples: impl IntoIterator<Item = (L, V)>,
     ) -> fmt::Result {
-        self.family(
-            (name, help),
-            samples.into_iter().map(|(l, v)| (l, ConstGauge::new(v))),
-            MetricType::Gauge,
-        )
+        let samples = samples.into_iter().map(|(l, v)| (l, ConstGauge::new(v)));
+        self.family((name, help), samples, MetricType::Gauge)
     }
 
     fn counters<L: EncodeLabelSet, V: EncodeCounterValue>(
@@ -748,11 +691,8 @@ impl Printer<'_> {
         help: &str,
         samples: impl IntoIterator<Item = (L, V)>,
     ) -> fmt::Result {
-        self.family(
-            (name, help),
-            samples.into_iter().map(|(l, v)| (l, ConstCounter::new(v))),
-            MetricType::Counter,
-        )
+        let samples = samples.into_iter().map(|(l, v)| (l, ConstCounter::new(v)));
+        self.family((name, help), samples, MetricType::Counter)
     }
 
     fn family<L: EncodeLabelSet, M: EncodeMetric>(

@@ -112,10 +112,7 @@ async fn follow_leaks(node: &Arc<Node>) {
             continue;
         }
         // Without its webhooks, a leak would be recorded as announced.
-        let webhooks = node
-            .control_ledger
-            .view()
-            .and_then(|it| outbox::webhooks(&it));
+        let webhooks = stored_webhooks(node);
         let began = Instant::now();
         match webhooks {
             Ok(webhooks) => {
@@ -131,11 +128,7 @@ async fn follow_leaks(node: &Arc<Node>) {
 /// The stored webhooks, or none unless this node is the confirmed control leader.
 async fn active_webhooks(node: &Node) -> Vec<Webhook> {
     let read = || {
-        let webhooks = node
-            .control_ledger
-            .view()
-            .and_then(|view| outbox::webhooks(&view));
-        webhooks.unwrap_or_else(|error| {
+        stored_webhooks(node).unwrap_or_else(|error| {
             log(Err(error.into()));
             Vec::new()
         })
@@ -144,6 +137,10 @@ async fn active_webhooks(node: &Node) -> Vec<Webhook> {
         return Vec::new();
     }
     read()
+}
+
+fn stored_webhooks(node: &Node) -> Result<Vec<Webhook>, Fatal> {
+    outbox::webhooks(&node.control_ledger.view()?)
 }
 
 fn log(outcome: Result<(), Error>) {

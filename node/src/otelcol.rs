@@ -30,7 +30,8 @@ const CACHED_BYTES_MAX: usize = 4 << 20;
 /// Collectors at once: each takes a core and some 100 MiB for seconds.
 const RUNS_MAX: usize = 2;
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{}", path.display())]
 pub struct Binary {
     /// As agents report it in `service.name`. `None` stands for every distribution without a binary of its own.
     pub distribution: Option<String>,
@@ -165,12 +166,6 @@ impl FromStr for Binary {
             return Err(NotBinary(text.to_owned()));
         }
         Ok(Binary { distribution, path })
-    }
-}
-
-impl std::fmt::Display for Binary {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.path.display().fmt(f)
     }
 }
 

@@ -49,11 +49,8 @@ impl ClusterId {
 impl fmt::Display for ClusterId {
     /// As much of the id as people compare.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("cluster ")?;
-        for byte in self.id.iter().take(6) {
-            write!(f, "{byte:02x}")?;
-        }
-        write!(f, " (incarnation {})", self.incarnation)
+        let id = hex::encode(&self.id[..6]);
+        write!(f, "cluster {id} (incarnation {})", self.incarnation)
     }
 }
 

@@ -3,8 +3,6 @@
 //! The MAC is made with a key of the enrolment token, so nothing is stored for a credential until it is revoked, and
 //! checking one costs one hash, as a token does.
 
-use std::fmt::Write;
-
 use primitives::digest::Digest;
 
 const PREFIX: &str = "muster_agent.";
@@ -52,11 +50,8 @@ impl<'a> Credential<'a> {
 
     /// What the agent sends as its bearer token.
     pub fn secret(&self, key: &[u8]) -> String {
-        let mut secret = format!("{PREFIX}{}.{:016x}.", self.token, self.id);
-        for byte in self.mac(key).as_bytes() {
-            let _infallible = write!(secret, "{byte:02x}");
-        }
-        secret
+        let mac = hex::encode(self.mac(key).as_bytes());
+        format!("{PREFIX}{}.{:016x}.{mac}", self.token, self.id)
     }
 
     /// The credential of a secret, if it is genuine and not revoked. `issuer` gives a token's key and revocation list.

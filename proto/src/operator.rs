@@ -1,5 +1,7 @@
 //! Conventions of the operator API that the `.proto` files cannot express.
 
+use tonic::Code;
+
 use crate::api::EventType;
 
 /// Set on a status whose message was shortened.
@@ -39,5 +41,28 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::TokenWaiting => "token.waiting",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
+    }
+}
+
+/// The name of a status code in the gRPC specification.
+pub fn code_name(code: Code) -> &'static str {
+    match code {
+        Code::Ok => "OK",
+        Code::Cancelled => "CANCELLED",
+        Code::Unknown => "UNKNOWN",
+        Code::InvalidArgument => "INVALID_ARGUMENT",
+        Code::DeadlineExceeded => "DEADLINE_EXCEEDED",
+        Code::NotFound => "NOT_FOUND",
+        Code::AlreadyExists => "ALREADY_EXISTS",
+        Code::PermissionDenied => "PERMISSION_DENIED",
+        Code::ResourceExhausted => "RESOURCE_EXHAUSTED",
+        Code::FailedPrecondition => "FAILED_PRECONDITION",
+        Code::Aborted => "ABORTED",
+        Code::OutOfRange => "OUT_OF_RANGE",
+        Code::Unimplemented => "UNIMPLEMENTED",
+        Code::Internal => "INTERNAL",
+        Code::Unavailable => "UNAVAILABLE",
+        Code::DataLoss => "DATA_LOSS",
+        Code::Unauthenticated => "UNAUTHENTICATED",
     }
 }

@@ -7,10 +7,11 @@ mod tokens;
 use control::typed;
 use fleet::governance::actor::{self, Act};
 use fleet::governance::grants::Grant;
-use node::client::GroupClient;
+use node::ledger::Ledger;
 use node::ledger::Replica;
 use partition::client::Info;
 use partition::client::agents::Tallies;
+use partition::ledger::Mirror;
 use proto::api::admin_service_server::AdminService;
 use proto::{api, store};
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,12 +19,12 @@ use tonic::{Request, Response, Status};
 
 use crate::cursor::Cursor;
 use crate::watch::Watch;
-use crate::{Api, heavy};
+use crate::{Api, Reply, heavy};
 pub use tokens::new_secret;
 use tokens::token_view;
 
-fn control_group_info(ledger: &dyn GroupClient) -> api::GroupInfo {
-    let status = ledger.status();
+fn control_group_info(ledger: &Ledger<impl Mirror>) -> api::GroupInfo {
+    let status = ledger.group().status();
     api::GroupInfo {
         name: ledger.name().to_owned(),
         term: status.leadership.term,
@@ -35,10 +36,7 @@ fn control_group_info(ledger: &dyn GroupClient) -> api::GroupInfo {
 
 #[tonic::async_trait]
 impl AdminService for Api {
-    async fn get_caller(
-        &self,
-        request: Request<api::GetCallerRequest>,
-    ) -> Result<Response<api::Caller>, Status> {
+    async fn get_caller(&self, request: Request<api::GetCallerRequest>) -> Reply<api::Caller> {
         let caller = self.caller(&request)?;
         let roles = caller.grants.iter().map(|grant| grant.role);
         let role = roles.max().unwrap_or(caller.role);
@@ -69,10 +67,7 @@ impl AdminService for Api {
         }))
     }
 
-    async fn enroll(
-        &self,
-        request: Request<api::EnrollRequest>,
-    ) -> Result<Response<api::EnrollResponse>, Status> {
+    async fn enroll(&self, request: Request<api::EnrollRequest>) -> Reply<api::EnrollResponse> {
         let caller = self.caller(&request)?;
         let issued = self.issue_credential(&caller.name, request.get_ref());
         issued.await.map(Response::new)
@@ -81,7 +76,7 @@ impl AdminService for Api {
     async fn revoke_credential(
         &self,
         request: Request<api::RevokeCredentialRequest>,
-    ) -> Result<Response<api::RevokeCredentialResponse>, Status> {
+    ) -> Reply<api::RevokeCredentialResponse> {
         let actor = self.require(&request, Act::ManageTokens)?;
         let revoked = self.revoke_agent_credential(request.get_ref(), &actor);
         revoked.await.map(Response::new)
@@ -90,7 +85,7 @@ impl AdminService for Api {
     async fn create_token(
         &self,
         request: Request<api::CreateTokenRequest>,
-    ) -> Result<Response<api::CreateTokenResponse>, Status> {
+    ) -> Reply<api::CreateTokenResponse> {
         let actor = self.require(&request, Act::ManageTokens)?;
         let created = self.issue_token(request.into_inner(), &actor);
         created.await.map(Response::new)
@@ -99,7 +94,7 @@ impl AdminService for Api {
     async fn list_tokens(
         &self,
         request: Request<api::ListTokensRequest>,
-    ) -> Result<Response<api::ListTokensResponse>, Status> {
+    ) -> Reply<api::ListTokensResponse> {
         self.require(&request, Act::ManageTokens)?;
         let request = request.into_inner();
         let documents = self.node.control.read();
@@ -123,23 +118,17 @@ impl AdminService for Api {
     async fn rotate_token(
         &self,
         request: Request<api::RotateTokenRequest>,
-    ) -> Result<Response<api::RotateTokenResponse>, Status> {
+    ) -> Reply<api::RotateTokenResponse> {
         let actor = self.require(&request, Act::ManageTokens)?;
         Ok(Response::new(self.rotate(request.get_ref(), &actor).await?))
     }
 
-    async fn accept_token(
-        &self,
-        request: Request<api::AcceptTokenRequest>,
-    ) -> Result<Response<api::Token>, Status> {
+    async fn accept_token(&self, request: Request<api::AcceptTokenRequest>) -> Reply<api::Token> {
         let actor = self.require(&request, Act::Edit)?;
         Ok(Response::new(self.accept(request.get_ref(), &actor).await?))
     }
 
-    async fn revoke_token(
-        &self,
-        request: Request<api::RevokeTokenRequest>,
-    ) -> Result<Response<api::Token>, Status> {
+    async fn revoke_token(&self, request: Request<api::RevokeTokenRequest>) -> Reply<api::Token> {
         let actor = self.require(&request, Act::ManageTokens)?;
         Ok(Response::new(self.revoke(request.get_ref(), &actor).await?))
     }
@@ -147,7 +136,7 @@ impl AdminService for Api {
     async fn list_audit(
         &self,
         request: Request<api::ListAuditRequest>,
-    ) -> Result<Response<api::ListAuditResponse>, Status> {
+    ) -> Reply<api::ListAuditResponse> {
         self.require(&request, Act::Read)?;
         Ok(Response::new(heavy::run(|| {
             self.audit_page(request.get_ref())
@@ -159,7 +148,7 @@ impl AdminService for Api {
     async fn watch_audit(
         &self,
         request: Request<api::WatchAuditRequest>,
-    ) -> Result<Response<Self::WatchAuditStream>, Status> {
+    ) -> Reply<Self::WatchAuditStream> {
         self.require(&request, Act::Read)?;
         Ok(Response::new(self.audit_watch(request.into_inner())?))
     }
@@ -169,7 +158,7 @@ impl AdminService for Api {
     async fn verify_audit(
         &self,
         request: Request<api::VerifyAuditRequest>,
-    ) -> Result<Response<Self::VerifyAuditStream>, Status> {
+    ) -> Reply<Self::VerifyAuditStream> {
         self.require(&request, Act::Read)?;
         Ok(Response::new(self.audit_verification()))
     }
@@ -177,7 +166,7 @@ impl AdminService for Api {
     async fn server_info(
         &self,
         request: Request<api::ServerInfoRequest>,
-    ) -> Result<Response<api::ServerInfoResponse>, Status> {
+    ) -> Reply<api::ServerInfoResponse> {
         self.require(&request, Act::Read)?;
         let mut info = api::ServerInfoResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -226,7 +215,7 @@ impl AdminService for Api {
     async fn export_audit(
         &self,
         request: Request<api::ExportAuditRequest>,
-    ) -> Result<Response<Self::ExportAuditStream>, Status> {
+    ) -> Reply<Self::ExportAuditStream> {
         self.require(&request, Act::Read)?;
         self.audit_export(request.into_inner()).map(Response::new)
     }

@@ -18,9 +18,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::families::{DIFF_TIME, problems, revision_diff};
 use crate::operations::status;
-use crate::{Api, heavy, long_errors, recipes, secrets, selector};
-
-type Reply<T> = Result<Response<T>, Status>;
+use crate::{Api, Reply, heavy, long_errors, recipes, secrets, selector};
 
 /// Of one type of component.
 const SETTINGS_MAX: usize = 200;

@@ -17,6 +17,7 @@ use super::cursor::{self, Cursor};
 use super::details::{bad_field, with_reason};
 use super::errors::not_found;
 use super::{Api, heavy, selector, storage_error};
+use crate::Reply;
 
 const COUNT_MAX: u64 = 10_000_000;
 const SAMPLE_HOSTS: usize = 5;
@@ -29,7 +30,7 @@ impl CoverageService for Api {
     async fn set_expectation(
         &self,
         request: Request<api::SetExpectationRequest>,
-    ) -> Result<Response<api::SetExpectationResponse>, Status> {
+    ) -> Reply<api::SetExpectationResponse> {
         let actor = self.require(&request, Act::Edit)?;
         let request = request.into_inner();
         let _guard = CHANGES.lock().await;
@@ -63,7 +64,7 @@ impl CoverageService for Api {
     async fn list_expectations(
         &self,
         request: Request<api::ListExpectationsRequest>,
-    ) -> Result<Response<api::ListExpectationsResponse>, Status> {
+    ) -> Reply<api::ListExpectationsResponse> {
         self.require(&request, Act::Read)?;
         let expectations = self.expectations()?.into_iter().map(view).collect();
         Ok(Response::new(api::ListExpectationsResponse {
@@ -74,7 +75,7 @@ impl CoverageService for Api {
     async fn delete_expectation(
         &self,
         request: Request<api::DeleteExpectationRequest>,
-    ) -> Result<Response<api::DeleteExpectationResponse>, Status> {
+    ) -> Reply<api::DeleteExpectationResponse> {
         let actor = self.require(&request, Act::Edit)?;
         let (name, action) = (request.get_ref().name.as_str(), "expectation.delete");
         let key = once(action, name, &request.get_ref().idempotency_key);
@@ -91,7 +92,7 @@ impl CoverageService for Api {
     async fn get_coverage(
         &self,
         request: Request<api::GetCoverageRequest>,
-    ) -> Result<Response<api::CoverageReport>, Status> {
+    ) -> Reply<api::CoverageReport> {
         self.sum_fleet(&request, Api::coverage).await
     }
 }

@@ -6,6 +6,7 @@ use http::HeaderMap;
 use primitives::advice::Advice;
 use prost::Message;
 use proto::api::{self, Finding};
+use proto::operator::code_name;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, FieldViolation, StatusExt};
 
@@ -41,7 +42,7 @@ pub(crate) fn with_advice(mut status: Status, advice: &Advice) -> Status {
     }
     if status.details().is_empty() {
         let reason = code_name(status.code());
-        status = with_reason(status, &reason, &[]);
+        status = with_reason(status, reason, &[]);
     }
 
     // A status with a very long message has no details.
@@ -61,7 +62,8 @@ pub(crate) fn with_advice(mut status: Status, advice: &Advice) -> Status {
 }
 
 /// INVALID_ARGUMENT for one field of the request.
-pub(super) fn bad_field(field: &str, reason: &str, message: String) -> Status {
+pub(super) fn bad_field(field: &str, reason: &str, message: impl Into<String>) -> Status {
+    let message = message.into();
     let mut details = ErrorDetails::with_error_info(reason, DOMAIN, HashMap::new());
     details.add_bad_request_violation(field, description(&message));
     attach(Status::invalid_argument(message), details)
@@ -103,20 +105,8 @@ pub fn add_default(headers: &mut HeaderMap) {
     if let Some(status) = status.filter(|s| s.code() != Code::Ok && s.details().is_empty()) {
         let plain = Status::new(status.code(), status.message());
         // If this fails, the client still gets the status, only without details.
-        let _ = with_reason(plain, &code_name(status.code()), &[]).add_header(headers);
+        let _ = with_reason(plain, code_name(status.code()), &[]).add_header(headers);
     }
-}
-
-/// Converts `NotFound` to `NOT_FOUND`.
-fn code_name(code: Code) -> String {
-    let mut name = String::new();
-    for letter in format!("{code:?}").chars() {
-        if letter.is_uppercase() && !name.is_empty() {
-            name.push('_');
-        }
-        name.push(letter.to_ascii_uppercase());
-    }
-    name
 }
 
 #[cfg(test)]

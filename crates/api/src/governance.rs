@@ -13,9 +13,7 @@ use tonic::{Request, Response, Status};
 use crate::cursor::Cursor;
 use crate::families::{summary, with_caveats};
 use crate::operations::status;
-use crate::{Api, selector, teams};
-
-type Reply<T> = Result<Response<T>, Status>;
+use crate::{Api, Reply, selector, teams};
 
 #[tonic::async_trait]
 impl GovernanceService for Api {

@@ -101,6 +101,8 @@ pub const SERVICES: [&str; 13] = [
 /// Applies, diffs and host lists carry whole files, so their services accept larger requests.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
+type Reply<T> = Result<Response<T>, Status>;
+
 impl Api {
     pub fn new(node: Arc<Node>) -> Self {
         Api {
@@ -148,7 +150,7 @@ impl Api {
         &self,
         request: &Request<R>,
         read: fn(&Api, &R) -> Result<T, Status>,
-    ) -> Result<Response<T>, Status> {
+    ) -> Reply<T> {
         self.require(request, actor::Act::Read)?;
         let response = heavy::scan(|| self.partial(|| read(self, request.get_ref())));
         response.await.map(Response::new)
@@ -159,7 +161,7 @@ impl Api {
         &self,
         request: &Request<R>,
         read: fn(&Api, &R) -> Result<T, Status>,
-    ) -> Result<Response<T>, Status> {
+    ) -> Reply<T> {
         self.require(request, actor::Act::Read)?;
         let read = heavy::sum(|| self.partial(|| read(self, request.get_ref())));
         self.reads

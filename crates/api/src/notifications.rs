@@ -2,6 +2,7 @@
 
 use fleet::governance::actor::Act;
 use http::Uri;
+use itertools::Itertools;
 use node::notifications::event::Event;
 use node::notifications::outbox::{self, WEBHOOKS_MAX, Webhook};
 use node::notifications::send;
@@ -17,6 +18,7 @@ use super::cursor::{self, Cursor};
 use super::details::{bad_field, with_reason};
 use super::errors::not_found;
 use super::{Api, storage_error};
+use crate::Reply;
 
 const URL_BYTES_MAX: usize = 2048;
 
@@ -28,7 +30,7 @@ impl NotificationService for Api {
     async fn add_webhook(
         &self,
         request: Request<api::AddWebhookRequest>,
-    ) -> Result<Response<api::AddWebhookResponse>, Status> {
+    ) -> Reply<api::AddWebhookResponse> {
         let actor = self.require(&request, Act::Edit)?;
         let request = request.into_inner();
         let (name, action) = (request.name.as_str(), "webhook.add");
@@ -39,8 +41,8 @@ impl NotificationService for Api {
             // Drop any deliveries left over from an earlier webhook of the same name.
             let mut writes = self.delete_deliveries(name)?;
             writes.push(put(table::WEBHOOK, name, 0, &stored));
-            let events: Vec<&str> = events(&stored).map(type_name).collect();
-            let detail = format!("{} for {}", origin(&stored.url), events.join(", "));
+            let events = events(&stored).map(type_name).join(", ");
+            let detail = format!("{} for {events}", origin(&stored.url));
             let event = act(&actor, action, format!("webhook/{name}"), detail);
             self.commit_audited(key, writes, event).await?;
         }
@@ -58,7 +60,7 @@ impl NotificationService for Api {
     async fn list_webhooks(
         &self,
         request: Request<api::ListWebhooksRequest>,
-    ) -> Result<Response<api::ListWebhooksResponse>, Status> {
+    ) -> Reply<api::ListWebhooksResponse> {
         self.require(&request, Act::Read)?;
         let all = self.webhooks()?;
         let webhooks = all.iter().map(|webhook| self.webhook_view(&webhook.value));
@@ -70,7 +72,7 @@ impl NotificationService for Api {
     async fn remove_webhook(
         &self,
         request: Request<api::RemoveWebhookRequest>,
-    ) -> Result<Response<api::RemoveWebhookResponse>, Status> {
+    ) -> Reply<api::RemoveWebhookResponse> {
         let actor = self.require(&request, Act::Edit)?;
         let (name, action) = (request.get_ref().name.as_str(), "webhook.remove");
         let key = once(action, name, &request.get_ref().idempotency_key);
@@ -88,7 +90,7 @@ impl NotificationService for Api {
     async fn test_webhook(
         &self,
         request: Request<api::TestWebhookRequest>,
-    ) -> Result<Response<api::WebhookDelivery>, Status> {
+    ) -> Reply<api::WebhookDelivery> {
         let actor = self.require(&request, Act::Edit)?;
         let name = request.get_ref().name.as_str();
         let webhook = self.webhook(name)?;
@@ -111,7 +113,7 @@ impl NotificationService for Api {
     async fn list_deliveries(
         &self,
         request: Request<api::ListDeliveriesRequest>,
-    ) -> Result<Response<api::ListDeliveriesResponse>, Status> {
+    ) -> Reply<api::ListDeliveriesResponse> {
         self.require(&request, Act::Read)?;
         let request = request.into_inner();
         let webhooks = match request.webhook.as_str() {
@@ -120,11 +122,8 @@ impl NotificationService for Api {
         };
         let mut all = Vec::new();
         for name in webhooks.iter().map(|webhook| &webhook.value.name) {
-            all.extend(
-                self.deliveries(name)?
-                    .into_iter()
-                    .map(|delivery| delivery_view(name, delivery)),
-            );
+            let deliveries = self.deliveries(name)?.into_iter();
+            all.extend(deliveries.map(|delivery| delivery_view(name, delivery)));
         }
         all.sort_unstable_by(|a, b| b.id.cmp(&a.id));
         let paging = (

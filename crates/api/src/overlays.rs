@@ -14,11 +14,10 @@ use proto::api::overlay_service_server::OverlayService;
 use proto::{api, store};
 use tonic::{Request, Response, Status};
 
+use crate::families::reply;
 use crate::families::{summaries, with_caveats};
 use crate::operations::status;
-use crate::{Api, heavy, secrets, teams};
-
-type Reply<T> = Result<Response<T>, Status>;
+use crate::{Api, Reply, heavy, secrets, teams};
 
 /// The families that the latest version selects, or that have any version. A team's role sees only its own.
 fn adoptions(
@@ -296,10 +295,7 @@ impl OverlayService for Api {
             Kind::Policy.named(request.name.trim_start_matches("policy/")),
             &request.idempotency_key,
         );
-        let results = deletion::delete(&self.node, &policy, &request.reason, key, &actor).await;
-        Ok(Response::new(api::ApplyResponse {
-            results: results.map_err(status)?,
-        }))
+        reply(deletion::delete(&self.node, &policy, &request.reason, key, &actor).await)
     }
 
     async fn get_compliance(

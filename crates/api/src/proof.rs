@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::details::with_reason;
 use super::{Api, heavy, write_error};
+use crate::Reply;
 
 /// The document key under which the cluster's only [`store::SigningKey`] is stored.
 const SIGNING_KEY: &str = "certificates";
@@ -35,7 +36,7 @@ impl ProofService for Api {
     async fn get_certificate(
         &self,
         request: Request<api::GetCertificateRequest>,
-    ) -> Result<Response<api::CertificateSummary>, Status> {
+    ) -> Reply<api::CertificateSummary> {
         self.require(&request, Act::Read)?;
         let (stored, document) = self.signed(&request.get_ref().rollout).await?;
         let statement = document.statement;
@@ -82,7 +83,7 @@ impl ProofService for Api {
     async fn export_certificate(
         &self,
         request: Request<api::ExportCertificateRequest>,
-    ) -> Result<Response<Self::ExportCertificateStream>, Status> {
+    ) -> Reply<Self::ExportCertificateStream> {
         self.require(&request, Act::Read)?;
         let request = request.into_inner();
         let (stored, header) = self.signed(&request.rollout).await?;
@@ -98,7 +99,7 @@ impl ProofService for Api {
     async fn export_period_certificate(
         &self,
         request: Request<api::ExportPeriodCertificateRequest>,
-    ) -> Result<Response<Self::ExportPeriodCertificateStream>, Status> {
+    ) -> Reply<Self::ExportPeriodCertificateStream> {
         let (actor, request) = (self.require(&request, Act::Read)?, request.get_ref());
         let key = private_key(&self.signing_key().await?)?;
         let text = heavy::scan(|| {
@@ -123,7 +124,7 @@ impl ProofService for Api {
     async fn get_signing_key(
         &self,
         request: Request<api::GetSigningKeyRequest>,
-    ) -> Result<Response<api::SigningKey>, Status> {
+    ) -> Reply<api::SigningKey> {
         self.require(&request, Act::Read)?;
         Ok(Response::new(public_key(&self.signing_key().await?)?))
     }
@@ -131,7 +132,7 @@ impl ProofService for Api {
     async fn rotate_signing_key(
         &self,
         request: Request<api::RotateSigningKeyRequest>,
-    ) -> Result<Response<api::SigningKey>, Status> {
+    ) -> Reply<api::SigningKey> {
         let actor = self.require(&request, Act::ManageTokens)?;
         let version = self.stored_key()?.map_or(0, |(version, _)| version);
         let action = "signing-key.rotate";
@@ -147,7 +148,7 @@ impl ProofService for Api {
     async fn list_catalog(
         &self,
         request: Request<api::ListCatalogRequest>,
-    ) -> Result<Response<api::ListCatalogResponse>, Status> {
+    ) -> Reply<api::ListCatalogResponse> {
         self.require(&request, Act::Read)?;
         let page = heavy::scan(|| self.catalog(request.get_ref())).await;
         page.map(Response::new)
@@ -156,7 +157,7 @@ impl ProofService for Api {
     async fn diff_catalog(
         &self,
         request: Request<api::DiffCatalogRequest>,
-    ) -> Result<Response<api::DiffCatalogResponse>, Status> {
+    ) -> Reply<api::DiffCatalogResponse> {
         self.require(&request, Act::Read)?;
         let page = heavy::scan(|| self.catalog_changes(request.get_ref())).await;
         page.map(Response::new)

@@ -35,9 +35,7 @@ use waves::{counts_view, role_view};
 use crate::cursor::Cursor;
 use crate::operations::status;
 use crate::watch::Watch;
-use crate::{Api, heavy, teams};
-
-type Reply<T> = Result<Response<T>, Status>;
+use crate::{Api, Reply, heavy, teams};
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -328,21 +326,13 @@ fn failed(stored: &store::Rollout, total: &Counts) -> u64 {
 }
 
 fn debt_view(debt: &store::Debt) -> api::Debt {
-    let store::Debt {
-        actor,
-        reason,
-        missing,
-        reviewed_by,
-        reviewed_ms,
-        note,
-    } = debt.clone();
     api::Debt {
-        actor,
-        reason,
-        missing,
-        reviewed_by,
-        reviewed_ms,
-        note,
+        actor: debt.actor.clone(),
+        reason: debt.reason.clone(),
+        missing: debt.missing.clone(),
+        reviewed_by: debt.reviewed_by.clone(),
+        reviewed_ms: debt.reviewed_ms,
+        note: debt.note.clone(),
     }
 }
 

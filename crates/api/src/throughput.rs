@@ -109,11 +109,7 @@ impl Api {
             _ => {
                 let message =
                     "the server keeps one day of throughput: ask Prometheus for a longer period";
-                return Err(details::bad_field(
-                    "period_ms",
-                    "INVALID_PERIOD",
-                    message.to_owned(),
-                ));
+                return Err(details::bad_field("period_ms", "INVALID_PERIOD", message));
             }
         };
         let resolution = if period_ms <= HOUR.period_ms() {
@@ -226,11 +222,7 @@ fn subjects(
     let destination = Some(request.destination.as_str()).filter(|it| !it.is_empty());
     if request.family.contains('/') {
         let message = "the history is kept for whole families: leave out the role";
-        return Err(details::bad_field(
-            "family",
-            "INVALID_FAMILY",
-            message.to_owned(),
-        ));
+        return Err(details::bad_field("family", "INVALID_FAMILY", message));
     }
     if !request.family.is_empty() {
         teams::check_family(documents, caller, &request.family)?;

@@ -12,9 +12,7 @@ use tonic::{Request, Response, Status};
 
 use crate::cursor::{Cursor, Position};
 use crate::operations::status;
-use crate::{Api, heavy, selector};
-
-type Reply<T> = Result<Response<T>, Status>;
+use crate::{Api, Reply, heavy, selector};
 
 /// A page ends with the first config that reaches this size.
 const PAGE_BYTES: usize = 4 << 20;

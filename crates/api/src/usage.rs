@@ -17,13 +17,14 @@ use tonic::{Request, Response, Status};
 use super::cursor::{self, Cursor, PAGE_MAX, Position, page_size};
 use super::errors::no_agent;
 use super::{Api, details, heavy, selector};
+use crate::Reply;
 
 #[tonic::async_trait]
 impl UsageService for Api {
     async fn get_agent_usage(
         &self,
         request: Request<api::GetAgentUsageRequest>,
-    ) -> Result<Response<api::AgentUsageDetail>, Status> {
+    ) -> Reply<api::AgentUsageDetail> {
         self.require(&request, Act::Read)?;
         let detail = heavy::scan(|| self.agent_usage(&request.get_ref().uid));
         detail.await.map(Response::new)
@@ -32,7 +33,7 @@ impl UsageService for Api {
     async fn batch_get_agent_usage(
         &self,
         request: Request<api::BatchGetAgentUsageRequest>,
-    ) -> Result<Response<api::BatchGetAgentUsageResponse>, Status> {
+    ) -> Reply<api::BatchGetAgentUsageResponse> {
         self.require(&request, Act::Read)?;
         let uids = &request.get_ref().uids;
         if uids.len() > PAGE_MAX {
@@ -57,21 +58,18 @@ impl UsageService for Api {
     async fn list_top_agents(
         &self,
         request: Request<api::ListTopAgentsRequest>,
-    ) -> Result<Response<api::ListTopAgentsResponse>, Status> {
+    ) -> Reply<api::ListTopAgentsResponse> {
         self.scan_fleet(&request, Api::top_agents).await
     }
 
-    async fn get_flows(
-        &self,
-        request: Request<api::GetFlowsRequest>,
-    ) -> Result<Response<api::FlowMap>, Status> {
+    async fn get_flows(&self, request: Request<api::GetFlowsRequest>) -> Reply<api::FlowMap> {
         self.sum_fleet(&request, Api::flows).await
     }
 
     async fn get_throughput(
         &self,
         request: Request<api::GetThroughputRequest>,
-    ) -> Result<Response<api::ThroughputHistory>, Status> {
+    ) -> Reply<api::ThroughputHistory> {
         let caller = self.operator(&request, Act::Read)?.0;
         let history = heavy::scan(|| self.throughput(request.get_ref(), &caller));
         history.await.map(Response::new)
@@ -80,21 +78,21 @@ impl UsageService for Api {
     async fn get_pipeline(
         &self,
         request: Request<api::GetPipelineRequest>,
-    ) -> Result<Response<api::LivePipeline>, Status> {
+    ) -> Reply<api::LivePipeline> {
         self.sum_fleet(&request, Api::pipeline).await
     }
 
     async fn list_outliers(
         &self,
         request: Request<api::ListOutliersRequest>,
-    ) -> Result<Response<api::ListOutliersResponse>, Status> {
+    ) -> Reply<api::ListOutliersResponse> {
         self.sum_fleet(&request, Api::outlier_page).await
     }
 
     async fn list_backlogs(
         &self,
         request: Request<api::ListBacklogsRequest>,
-    ) -> Result<Response<api::ListBacklogsResponse>, Status> {
+    ) -> Reply<api::ListBacklogsResponse> {
         self.scan_fleet(&request, Api::backlogs).await
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use proto::store::Placement;
 use raft_ids::{GroupId, NodeId};
 use state::layout::{DEFAULT_PARTITIONS, DEFAULT_REPLICATION_FACTOR, REGIONS_MAX};
@@ -77,17 +78,14 @@ fn control_size(cluster: &Topology, nodes: &BTreeSet<NodeId>) -> usize {
 /// The regions to create.
 pub fn new_regions(cluster: &Topology) -> Vec<NewRegion> {
     let layout = &cluster.layout;
-    let mut names: Vec<&str> = Vec::new();
-    for node in cluster.staying().filter(|node| cluster.responds(*node)) {
-        let name = cluster.region_of(node);
-        if cluster.stores_partitions(node)
-            && layout.region(name).is_none()
-            && !names.contains(&name)
-        {
-            names.push(name);
-        }
-    }
-    names.truncate(REGIONS_MAX.saturating_sub(layout.regions().len()));
+    let storing = |node: &NodeId| cluster.responds(*node) && cluster.stores_partitions(*node);
+    let names = cluster
+        .staying()
+        .filter(storing)
+        .map(|node| cluster.region_of(node))
+        .filter(|name| layout.region(name).is_none())
+        .unique()
+        .take(REGIONS_MAX.saturating_sub(layout.regions().len()));
     let create = |name: &str| {
         let setting = |read: fn(&Placement) -> u32| {
             let nodes = cluster.staying().filter(|n| cluster.region_of(*n) == name);
@@ -105,7 +103,7 @@ pub fn new_regions(cluster: &Topology) -> Vec<NewRegion> {
             voters: pool.assign(empty.collect()).into_values().collect(),
         }
     };
-    names.into_iter().map(create).collect()
+    names.map(create).collect()
 }
 
 fn current(cluster: &Topology, groups: std::ops::Range<usize>) -> Voters {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use itertools::Itertools;
 use primitives::wording::plural;
 use raft_ids::{GroupId, NodeId};
 use state::layout::group_name;
@@ -227,22 +228,21 @@ impl fmt::Display for Step {
                 write!(f, "{name}: wait until node {} has caught up", node.0)
             }
             Step::SetVoters { voters, .. } => {
-                let voters: Vec<String> = voters.iter().map(|it| it.0.to_string()).collect();
-                write!(f, "{name}: votes to nodes {}", voters.join(", "))
+                let voters = voters.iter().map(|it| it.0).join(", ");
+                write!(f, "{name}: votes to nodes {voters}")
             }
             Step::RemoveLearner { node, .. } => {
                 write!(f, "{name}: no copy on node {} any more", node.0)
             }
             Step::CreateRegion(region) => {
-                let nodes: BTreeSet<&NodeId> = region.voters.iter().flatten().collect();
-                let nodes: Vec<String> = nodes.into_iter().map(|it| it.0.to_string()).collect();
+                let nodes = region.voters.iter().flatten().map(|it| it.0);
                 write!(
                     f,
                     "region {}: create {} with replication factor {} on nodes {}; this cannot be undone",
                     region.name,
                     plural(region.voters.len() as u64, "partition"),
                     region.replication_factor,
-                    nodes.join(", ")
+                    nodes.sorted().dedup().join(", ")
                 )
             }
             Step::MoveLeader { from, to, .. } => {

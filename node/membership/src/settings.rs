@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
 use partition::control::Documents;
 use proto::store::ClusterNode;
 
@@ -44,11 +45,11 @@ pub fn keeping_format(documents: &Documents) -> Vec<u64> {
 
 /// What a restart has changed, for the audit log. Empty if nothing is known to have changed.
 pub(crate) fn changes(before: &Settings, after: &Settings) -> String {
-    let changes = after.iter().filter_map(|(flag, new)| {
+    let mut changes = after.iter().filter_map(|(flag, new)| {
         let old = before.get(flag)?;
         (old != new).then(|| format!("--{flag} from {old} to {new}"))
     });
-    changes.collect::<Vec<_>>().join("; ")
+    changes.join("; ")
 }
 
 #[cfg(test)]

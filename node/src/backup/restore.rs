@@ -57,12 +57,8 @@ pub async fn restore(
         return Err(Error::TooOften);
     }
     let unfinished = dir.join(UNFINISHED);
-    let wrong = |source| Error::Directory {
-        dir: dir.to_owned(),
-        source,
-    };
     let marked = File::create(&unfinished).and_then(|file| file.sync_all());
-    marked.and_then(|()| sync(dir)).map_err(wrong)?;
+    marked.and_then(|()| sync(dir)).map_err(unwritable(dir))?;
     let store = open_any(dir.to_owned(), false)
         .await
         .map_err(Error::Start)?;
@@ -76,8 +72,8 @@ pub async fn restore(
     let begun = begin(&store, node, &summary.header, incarnation).await;
     aside(move || store.close()).await;
     let (identity, halted, agents) = begun?;
-    std::fs::remove_file(&unfinished).map_err(wrong)?;
-    sync(dir).map_err(wrong)?;
+    std::fs::remove_file(&unfinished).map_err(unwritable(dir))?;
+    sync(dir).map_err(unwritable(dir))?;
     Ok(Restored {
         summary,
         identity,
@@ -88,11 +84,7 @@ pub async fn restore(
 
 /// An empty directory, or none: then it is for the caller to make.
 fn check_empty(dir: &Path) -> Result<(), Error> {
-    let wrong = |source| Error::Directory {
-        dir: dir.to_owned(),
-        source,
-    };
-    let mut found = std::fs::read_dir(dir).map_err(wrong)?;
+    let mut found = std::fs::read_dir(dir).map_err(unwritable(dir))?;
     // A file system of its own has this.
     let is_other = |entry: &std::io::Result<std::fs::DirEntry>| {
         entry
@@ -109,6 +101,11 @@ fn check_empty(dir: &Path) -> Result<(), Error> {
 
 fn sync(dir: &Path) -> std::io::Result<()> {
     File::open(dir)?.sync_all()
+}
+
+fn unwritable(dir: &Path) -> impl FnOnce(std::io::Error) -> Error {
+    let dir = dir.to_owned();
+    move |source| Error::Directory { dir, source }
 }
 
 pub(super) async fn aside<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {

@@ -14,7 +14,6 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Sender;
 use tonic::Status;
 
-use crate::client::GroupClient;
 use crate::local::Node;
 
 /// Bytes of state in one message.
@@ -76,10 +75,10 @@ async fn all(
         .await?;
         export.write(chunks).await.map_err(unreadable)?;
     }
-    let control: &dyn GroupClient = &node.control_ledger;
+    let control = &node.control_ledger;
     let unreadable = |why| unreadable(control.name(), why);
-    let applied = control.sync().await.map_err(unreadable)?;
-    let chunks = begin(control.status().group, control.name(), applied, to).await?;
+    let applied = control.synced_index().await.map_err(unreadable)?;
+    let chunks = begin(control.group().id(), control.name(), applied, to).await?;
     control.export(chunks).await.map_err(unreadable)?;
     if *node.layout() != *layout {
         return Err(Status::aborted(

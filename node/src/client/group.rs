@@ -2,98 +2,33 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use fleet::audit::{Broken, Head};
 use fleet::governance::actor::is_reserved;
 use fleet::governance::grants::is_named;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use partition::client::{Query, StoreError};
 use partition::ledger::{Fatal, Mirror};
 use partition::{Partition, chain};
 use proto::store::ActRecord;
-use raft::GroupStatus;
 
 use super::Peers;
 use super::remote::{Call, Method, Opened};
 use crate::ledger::{Ledger, Replica};
 
-/// A replica of any Raft group on this node.
-pub trait GroupClient: Send + Sync {
-    fn name(&self) -> &str;
-
-    fn status(&self) -> GroupStatus;
-
-    /// The sequence number of the newest audit entry.
-    fn audit_head(&self) -> Result<u64, Fatal>;
-
-    /// The first `limit` wanted entries among those with these sequence numbers.
-    fn audit_among(
-        &self,
-        seqs: &mut dyn Iterator<Item = u64>,
-        limit: usize,
-        wanted: &dyn Fn(&ActRecord) -> bool,
-    ) -> Result<Vec<ActRecord>, Fatal>;
-
-    /// Streams the audit chain, oldest first.
-    fn each_audit(&self, visit: &mut dyn FnMut(ActRecord) -> ControlFlow<()>) -> Result<(), Fatal>;
-
-    fn verify(&self) -> Result<Result<Head, Broken>, Fatal>;
-
+impl<M: Mirror> Ledger<M> {
     /// A linearizable read. Returns the log index that later reads include, or why the group cannot be read.
-    fn sync(&self) -> BoxFuture<'_, Result<u64, String>>;
+    pub(crate) async fn synced_index(&self) -> Result<u64, String> {
+        let synced = self.sync().await;
+        synced.map(|mark| mark.index).map_err(|error| chain(&error))
+    }
 
     /// Writes the group's whole state. The writer may block.
-    fn export(&self, to: Box<dyn Write + Send>) -> BoxFuture<'_, Result<(), String>>;
-}
-
-impl<M: Mirror> GroupClient for Ledger<M> {
-    fn name(&self) -> &str {
-        Ledger::name(self)
-    }
-
-    fn status(&self) -> GroupStatus {
-        self.group().status()
-    }
-
-    fn audit_head(&self) -> Result<u64, Fatal> {
-        Ledger::audit_head(self).map_err(Fatal::storage)
-    }
-
-    fn audit_among(
-        &self,
-        seqs: &mut dyn Iterator<Item = u64>,
-        limit: usize,
-        wanted: &dyn Fn(&ActRecord) -> bool,
-    ) -> Result<Vec<ActRecord>, Fatal> {
-        Ledger::audit_among(self, seqs, limit, wanted).map_err(Fatal::storage)
-    }
-
-    fn each_audit(&self, visit: &mut dyn FnMut(ActRecord) -> ControlFlow<()>) -> Result<(), Fatal> {
-        Ledger::each_audit(self, visit).map_err(Fatal::storage)
-    }
-
-    fn verify(&self) -> Result<Result<Head, Broken>, Fatal> {
-        Ledger::verify(self).map_err(Fatal::storage)
-    }
-
-    fn sync(&self) -> BoxFuture<'_, Result<u64, String>> {
-        Ledger::sync(self)
-            .map(|synced| synced.map(|mark| mark.index).map_err(|error| chain(&error)))
-            .boxed()
-    }
-
-    fn export(&self, to: Box<dyn Write + Send>) -> BoxFuture<'_, Result<(), String>> {
+    pub(crate) async fn export(&self, to: Box<dyn Write + Send>) -> Result<(), String> {
         let group = self.group().clone();
-        let exporting = async move {
-            let exported = tokio::task::spawn_blocking(move || group.export(to)).await;
-            exported
-                .map_err(|error| error.to_string())?
-                .map_err(|error| chain(&error))
-        };
-        exporting.boxed()
+        let exported = tokio::task::spawn_blocking(move || group.export(to)).await;
+        exported
+            .map_err(|error| error.to_string())?
+            .map_err(|error| chain(&error))
     }
 }
 
@@ -113,7 +48,7 @@ pub struct ReadAudit {
 
 impl ReadAudit {
     /// The entries, and where the range ended.
-    pub fn of(&self, group: &dyn GroupClient) -> Result<(Vec<ActRecord>, u64), StoreError> {
+    pub fn of(&self, group: &Ledger<impl Mirror>) -> Result<(Vec<ActRecord>, u64), StoreError> {
         let any_object = proto::api::ListAuditRequest {
             object: String::new(),
             ..self.filter.clone()
@@ -127,13 +62,13 @@ impl ReadAudit {
                     false => is_wanted(act, &self.filter),
                 })
         };
-        let last = self.last.min(group.audit_head()?);
-        let mut seqs = self.first..=last;
+        let last = self.last.min(group.audit_head().map_err(Fatal::storage)?);
+        let seqs = self.first..=last;
         let found = match self.newest_first {
-            true => group.audit_among(&mut seqs.rev(), self.limit, &wanted),
-            false => group.audit_among(&mut seqs, self.limit, &wanted),
+            true => group.audit_among(seqs.rev(), self.limit, wanted),
+            false => group.audit_among(seqs, self.limit, wanted),
         };
-        Ok((found?, last))
+        Ok((found.map_err(Fatal::storage)?, last))
     }
 }
 
@@ -175,7 +110,7 @@ enum Source {
 /// Err: why the partition cannot be read.
 pub(crate) async fn export(peers: &Peers, partition: usize) -> Result<Export, String> {
     if let Some(replica) = peers.replicas.get(partition) {
-        let applied = GroupClient::sync(replica.storage()).await?;
+        let applied = replica.storage().synced_index().await?;
         return Ok(Export {
             applied,
             source: Source::Local(replica),
@@ -201,7 +136,7 @@ impl Export {
     /// The writer may block.
     pub async fn write(self, mut to: Box<dyn Write + Send>) -> Result<(), String> {
         let mut opened = match self.source {
-            Source::Local(replica) => return GroupClient::export(replica.storage(), to).await,
+            Source::Local(replica) => return replica.storage().export(to).await,
             Source::Remote(opened) => opened,
         };
         while let Some(piece) = opened

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use itertools::Itertools;
 use membership::RegistryError;
 use raft::NodeId;
 use tonic::Code;
@@ -51,9 +52,8 @@ pub async fn may_bootstrap(cluster: &Cluster) -> Result<(), RegistryError> {
             return Ok(());
         }
         if !std::mem::replace(&mut is_logged, true) {
-            let names: Vec<String> = pending.iter().map(NodeId::to_string).collect();
             tracing::info!(
-                waits_for = names.join(", "),
+                waits_for = pending.iter().join(", "),
                 "bootstrapping needs every node in --founders: start them all, or bootstrap with one node and have the others --join"
             );
         }

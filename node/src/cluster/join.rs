@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use itertools::Itertools;
 use prost::Message;
 use proto::cluster::{Caller, RegisterReply, RegisterRequest};
 use proto::store::Placement;
@@ -19,7 +20,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Each address with its failure.
 #[derive(Debug, thiserror::Error)]
-#[error("{}", .0.iter().map(|(at, it)| format!("{at}: {}", it.message())).collect::<Vec<_>>().join("; "))]
+#[error("{}", .0.iter().map(|(at, it)| format!("{at}: {}", it.message())).join("; "))]
 pub struct JoinError(Vec<(String, Status)>);
 
 /// Registers at the first address that accepts. Retries while the cluster is unreachable or has no leader, which is safe

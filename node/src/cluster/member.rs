@@ -43,7 +43,7 @@ impl Peers for Node {
     fn status(&self) -> NodeDescription {
         let describe = |id| {
             let mut group = self.group(GroupId(id))?.describe();
-            group.same_at = self.compared.same_at(id);
+            group.same_at = self.compared.lock().get(&id).copied().unwrap_or(0);
             group.differs = found_differing(&self.control.read(), id);
             group.disputed = found_disputed(&self.control.read(), id);
             Some(group)

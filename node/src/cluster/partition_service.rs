@@ -155,10 +155,8 @@ impl PartitionService for PeerService {
         &self,
         request: Request<BundleRequest>,
     ) -> Result<Response<Self::BundleStream>, Status> {
-        let (node, request) = (
-            self.admit(&request, |it| it.caller.as_ref())?,
-            request.into_inner(),
-        );
+        let node = self.admit(&request, |it| it.caller.as_ref())?;
+        let request = request.into_inner();
         note_query(&node, request.caller.as_ref());
         Ok(Response::new(
             bundle::serve(&node, request.calls).map(Ok).boxed(),
@@ -169,10 +167,8 @@ impl PartitionService for PeerService {
         &self,
         request: Request<PartitionRequest>,
     ) -> Result<Response<ReplyStream>, Status> {
-        let (node, request) = (
-            self.admit(&request, |it| it.caller.as_ref())?,
-            request.into_inner(),
-        );
+        let node = self.admit(&request, |it| it.caller.as_ref())?;
+        let request = request.into_inner();
         let handler = handler(&node, &request)?;
         let (replica, header) = prepare(&node, &request).await?;
         note_query(&node, request.caller.as_ref());
@@ -184,10 +180,8 @@ impl PartitionService for PeerService {
         &self,
         request: Request<PartitionRequest>,
     ) -> Result<Response<ReplyStream>, Status> {
-        let (node, request) = (
-            self.admit(&request, |it| it.caller.as_ref())?,
-            request.into_inner(),
-        );
+        let node = self.admit(&request, |it| it.caller.as_ref())?;
+        let request = request.into_inner();
         let (replica, header) = prepare(&node, &request).await?;
         // Run in a separate task, so that a broken connection does not cancel the command halfway.
         let run = async move { run_command(&replica, &request.body).await };
@@ -198,10 +192,8 @@ impl PartitionService for PeerService {
         &self,
         request: Request<PartitionRequest>,
     ) -> Result<Response<ReplyStream>, Status> {
-        let (node, request) = (
-            self.admit(&request, |it| it.caller.as_ref())?,
-            request.into_inner(),
-        );
+        let node = self.admit(&request, |it| it.caller.as_ref())?;
+        let request = request.into_inner();
         let (replica, header) = prepare(&node, &request).await?;
         if header.stale {
             return Err(Status::failed_precondition(

@@ -48,20 +48,14 @@ impl Latencies {
 
     /// Records what this node times from now on. Repeating the call changes nothing.
     pub(super) fn attach(&self, node: &Node) {
-        let Latencies {
-            log_syncs,
-            control_commits,
-            inventory_commits,
-            reconcile_passes,
-            ..
-        } = self.clone();
+        let own = self.clone();
         node.tally
-            .on_pass(move |took| reconcile_passes.record(took));
+            .on_pass(move |took| own.reconcile_passes.record(took));
         if let Some(store) = node.open_store() {
-            store.on_log_sync(move |took| log_syncs.record(took));
+            store.on_log_sync(move |took| own.log_syncs.record(took));
             store.on_commit(move |group, took| match group {
-                GroupId(0) => control_commits.record(took),
-                _ => inventory_commits.record(took),
+                GroupId(0) => own.control_commits.record(took),
+                _ => own.inventory_commits.record(took),
             });
         }
     }

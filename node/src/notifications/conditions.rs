@@ -28,13 +28,15 @@ use crate::usage::{self, Outlier};
 /// Items that one event lists, and approval events in one pass.
 const LISTED_MAX: usize = 20;
 
+type Find = fn(&Node) -> Result<Vec<Condition>, Fatal>;
+
 /// Announces the conditions of one kind as they appear.
 pub(super) struct Watcher {
     kind: EventType,
     known: Known,
     /// How long a condition must last to be announced.
     hold_ms: fn(&Node) -> u64,
-    find: fn(&Node) -> Result<Vec<Condition>, Fatal>,
+    find: Find,
     /// The noun for one event about all new conditions. None: each has an event of its own.
     batch: Option<&'static str>,
     /// The action of an audit event for each new condition. Such a watcher runs without webhooks, and during an outage.
@@ -42,99 +44,71 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
+    fn new(kind: EventType, batch: Option<&'static str>, find: Find) -> Self {
+        Watcher {
+            kind,
+            known: Known::new(usize::MAX),
+            hold_ms: |_| 0,
+            find,
+            batch,
+            audit: None,
+        }
+    }
+
     pub(super) fn approvals() -> Self {
         Watcher {
-            kind: EventType::ApprovalNeeded,
             known: Known::new(LISTED_MAX),
-            hold_ms: |_| 0,
-            find: |node| Ok(approvals(node)),
-            batch: None,
-            audit: None,
+            ..Watcher::new(EventType::ApprovalNeeded, None, |node| Ok(approvals(node)))
         }
     }
 
     pub(super) fn gaps() -> Self {
         Watcher {
-            kind: EventType::CoverageGap,
-            known: Known::new(usize::MAX),
             // A pod that is being replaced is missing or unmanaged for a moment, which is not worth a message.
             hold_ms: lost_after_ms,
-            find: |node| {
-                Ok(crate::coverage::report(node, "", "")?
-                    .gaps
-                    .iter()
-                    .map(gap)
-                    .collect())
-            },
-            batch: Some("new coverage gap"),
-            audit: None,
+            ..Watcher::new(EventType::CoverageGap, Some("new coverage gap"), gaps)
         }
     }
 
     pub(super) fn outliers() -> Self {
-        Watcher {
-            kind: EventType::OutlierFound,
-            known: Known::new(usize::MAX),
-            hold_ms: |_| 0,
-            find: |node| Ok(usage::outliers(node).iter().map(outlier).collect()),
-            batch: Some("new outlier"),
-            audit: None,
-        }
+        let find: Find = |node| Ok(usage::outliers(node).iter().map(outlier).collect());
+        Watcher::new(EventType::OutlierFound, Some("new outlier"), find)
     }
 
     pub(super) fn violations() -> Self {
+        let find: Find = |node| Ok(violations(node));
         Watcher {
-            kind: EventType::PolicyViolated,
-            known: Known::new(usize::MAX),
             // A new agent violates the rules until it has applied its first config.
             hold_ms: lost_after_ms,
-            find: |node| Ok(violations(node)),
-            batch: Some("new policy violation"),
-            audit: None,
+            ..Watcher::new(
+                EventType::PolicyViolated,
+                Some("new policy violation"),
+                find,
+            )
         }
     }
 
     pub(super) fn lost_data() -> Self {
-        Watcher {
-            kind: EventType::DataLost,
-            known: Known::new(usize::MAX),
-            hold_ms: |_| 0,
-            find: |node| Ok(super::delivery::lost_data(node)),
-            batch: Some("new data loss alert"),
-            audit: None,
-        }
+        let find: Find = |node| Ok(super::delivery::lost_data(node));
+        Watcher::new(EventType::DataLost, Some("new data loss alert"), find)
     }
 
     pub(super) fn stopped_sources() -> Self {
-        Watcher {
-            kind: EventType::SourceStopped,
-            known: Known::new(usize::MAX),
-            hold_ms: |_| 0,
-            find: |node| Ok(super::delivery::stopped_sources(node)),
-            batch: Some("new stopped source"),
-            audit: None,
-        }
+        let find: Find = |node| Ok(super::delivery::stopped_sources(node));
+        Watcher::new(EventType::SourceStopped, Some("new stopped source"), find)
     }
 
     pub(super) fn waiting_tokens() -> Self {
-        Watcher {
-            kind: EventType::TokenWaiting,
-            known: Known::new(usize::MAX),
-            hold_ms: |_| 0,
-            find: |node| Ok(claims::waiting(node).iter().map(waiting_token).collect()),
-            batch: Some("new waiting token"),
-            audit: None,
-        }
+        let find: Find = |node| Ok(claims::waiting(node).iter().map(waiting_token).collect());
+        Watcher::new(EventType::TokenWaiting, Some("new waiting token"), find)
     }
 
     pub(super) fn leaks() -> Self {
+        let find: Find = |node| Ok(super::leaks::conditions(node));
         Watcher {
-            kind: EventType::PolicyViolated,
             known: Known::new(LISTED_MAX),
-            hold_ms: |_| 0,
-            find: |node| Ok(super::leaks::conditions(node)),
-            batch: Some("new leak"),
             audit: Some("overlay.leak"),
+            ..Watcher::new(EventType::PolicyViolated, Some("new leak"), find)
         }
     }
 
@@ -350,6 +324,11 @@ fn waiting_token(waiting: &claims::WaitingToken) -> Condition {
             "command": command,
         }),
     }
+}
+
+fn gaps(node: &Node) -> Result<Vec<Condition>, Fatal> {
+    let report = crate::coverage::report(node, "", "")?;
+    Ok(report.gaps.iter().map(gap).collect())
 }
 
 fn gap(gap: &CoverageGap) -> Condition {

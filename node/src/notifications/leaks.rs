@@ -1,6 +1,7 @@
 //! Finds the matches that overlays should have masked.
 
 use control::leaks::{Counts, Leaks};
+use itertools::Itertools;
 use otelconfig::add::overlay::qualified;
 use otelconfig::add::sensitive::status::Status;
 use otelconfig::judge::gaps::Cause;
@@ -31,7 +32,7 @@ fn condition(leaks: &Leaks, family: &str, counts: &Counts) -> Condition {
         .take(EXAMPLES_MAX)
         .map(|it| one_line(&it.name))
         .collect();
-    let patterns = Vec::from_iter(counts.leaked_patterns.iter().cloned()).join(", ");
+    let patterns = counts.leaked_patterns.iter().join(", ");
     let matched = counts.leaked;
     let sample = counts
         .sample_percent

@@ -5,6 +5,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
+use itertools::Itertools;
 use partition::ledger::{delete_any, entry, now_ms, table};
 use proto::api::WebhookDeliveryState;
 use proto::store::{self, WebhookDelivery};
@@ -47,12 +48,8 @@ pub(super) async fn due(node: &Node, webhook: &Webhook) -> Result<(), Error> {
     let (mut pending, finished): (Vec<_>, Vec<_>) = all
         .into_iter()
         .partition(|(_, delivery)| is_pending(delivery));
-    let mut finished: Vec<_> = finished
-        .into_iter()
-        .map(|(version, delivery)| (version, delivery.id))
-        .collect();
-    finished.sort_unstable();
-    let old = finished.iter().rev().skip(FINISHED_MAX);
+    let finished = finished.iter().map(|(version, it)| (version, &it.id));
+    let old = finished.sorted_unstable().rev().skip(FINISHED_MAX);
     let mut writes: Vec<_> = old
         .map(|(_, id)| delete_any(table::WEBHOOK_DELIVERY, outbox::key(name, id)))
         .collect();

@@ -98,7 +98,11 @@ impl Query for Keys {
 }
 
 /// Sorts by number of agents, largest first, and keeps `limit` items. A limit of 0 keeps all.
-fn largest<T>(items: impl Iterator<Item = T>, limit: usize, agents: impl Fn(&T) -> u64) -> Vec<T> {
+pub(super) fn largest<T>(
+    items: impl Iterator<Item = T>,
+    limit: usize,
+    agents: impl Fn(&T) -> u64,
+) -> Vec<T> {
     let mut items: Vec<T> = items.collect();
     items.sort_by_key(|item| Reverse(agents(item)));
     if limit > 0 {

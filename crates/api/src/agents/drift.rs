@@ -9,6 +9,7 @@ use fleet::drift::{Drift, Subject, drift};
 use fleet::offer::State;
 use fleet::reasons::AgentCondition;
 use fleet::waves::group_of;
+use itertools::Itertools;
 use otelconfig::family::ability::Abilities;
 use otelconfig::family::{ConfigMap, delivery_hash};
 use otelconfig::judge::consistency::{Content, Difference, Layer, content};
@@ -67,11 +68,8 @@ impl Api {
     ) -> Vec<AgentCondition> {
         let mut conditions = Vec::new();
         let content = self.content(row, effective).unwrap_or_default();
-        let mut added: Vec<String> = content
-            .additions()
-            .map(|added| added.path.to_string())
-            .collect();
-        added.dedup();
+        let paths = content.additions().map(|added| added.path.to_string());
+        let added: Vec<String> = paths.dedup().collect();
         if !added.is_empty() && !row.many_collectors() {
             let detail = control::revisions::checks::summed(&added);
             conditions.push(AgentCondition::LocalConfig { detail });

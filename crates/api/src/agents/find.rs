@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use control::survey::drift::Norms;
+use itertools::Itertools;
 use partition::Partition;
 use partition::client::agents::GetRow;
 use partition::client::{Located, Query, Unreadable, track};
@@ -82,9 +83,7 @@ impl Query for Matching {
                 .iter()
                 .map(|slot| (table.uid(*slot), table.version(*slot)))
         });
-        let mut found: Vec<_> = found.collect();
-        found.sort_unstable();
-        found
+        found.sorted_unstable().collect()
     }
 }
 
@@ -180,11 +179,9 @@ impl Api {
                 Ok((self.node.client_of(*uid).index, *uid))
             }
             several => {
-                let examples = several.iter().take(3);
-                let several: Vec<String> = examples.map(|(_, uid)| uid.to_string()).collect();
+                let examples = several.iter().take(3).map(|(_, uid)| uid).join(", ");
                 Err(Status::failed_precondition(format!(
-                    "`{text}` matches several agents, e.g. {}: use a UID",
-                    several.join(", ")
+                    "`{text}` matches several agents, e.g. {examples}: use a UID"
                 )))
             }
         }

@@ -8,6 +8,7 @@ use fleet::flows::{
     self, Cohort, Edge, Gateways, Node, Place, Subject, Totals, Traffic, peer_name,
 };
 use foldhash::HashMap;
+use itertools::Itertools;
 use otelconfig::read::model::SIGNALS;
 use otelconfig::read::search::Peer;
 use primitives::wording::thousands;
@@ -54,10 +55,8 @@ impl Api {
             Peer::Hosts(hosts) => &hosts[..],
             _ => &[],
         });
-        let mut addresses = Vec::from_iter(hosts);
-        addresses.sort_by_cached_key(|it| flows::address::split(it));
-        addresses.dedup();
-        let addresses = addresses.into_iter().cloned().collect();
+        let sorted = hosts.sorted_by_cached_key(|it| flows::address::split(it));
+        let addresses = sorted.dedup().cloned().collect();
         let mut gateways = Gateways::new();
         for (address, roles) in self
             .node

@@ -30,6 +30,7 @@ use super::errors::no_agent;
 use super::operations::status;
 use super::watch::Watch;
 use super::{Api, check_text_length, heavy, secrets, teams};
+use crate::Reply;
 
 const HISTORY_PAGE_DEFAULT: usize = 100;
 
@@ -38,7 +39,7 @@ impl AgentService for Api {
     async fn list_agents(
         &self,
         request: Request<api::ListAgentsRequest>,
-    ) -> Result<Response<api::ListAgentsResponse>, Status> {
+    ) -> Reply<api::ListAgentsResponse> {
         let mut page = self.scan_fleet(&request, Api::page).await?.into_inner();
         if Api::hides_secrets(&request) {
             page = secrets::redacted(page, secrets::hide_in_list).await?;
@@ -49,14 +50,11 @@ impl AgentService for Api {
     async fn list_attribute_keys(
         &self,
         request: Request<api::ListAttributeKeysRequest>,
-    ) -> Result<Response<api::ListAttributeKeysResponse>, Status> {
+    ) -> Reply<api::ListAttributeKeysResponse> {
         self.scan_fleet(&request, Api::attribute_keys).await
     }
 
-    async fn get_status(
-        &self,
-        request: Request<api::GetStatusRequest>,
-    ) -> Result<Response<api::FleetStatus>, Status> {
+    async fn get_status(&self, request: Request<api::GetStatusRequest>) -> Reply<api::FleetStatus> {
         let teams = self.operator(&request, Act::Read)?.0.teams;
         let status = self.status(request.get_ref(), teams.as_ref());
         Ok(Response::new(status.await))
@@ -65,7 +63,7 @@ impl AgentService for Api {
     async fn get_fleet_summary(
         &self,
         request: Request<api::GetFleetSummaryRequest>,
-    ) -> Result<Response<api::FleetSummary>, Status> {
+    ) -> Reply<api::FleetSummary> {
         self.sum_fleet(&request, Api::fleet_summary).await
     }
 
@@ -74,7 +72,7 @@ impl AgentService for Api {
     async fn watch_fleet(
         &self,
         request: Request<api::WatchFleetRequest>,
-    ) -> Result<Response<Self::WatchFleetStream>, Status> {
+    ) -> Reply<Self::WatchFleetStream> {
         self.require(&request, Act::Read)?;
         let read = |api: Api| async move {
             let all = api::GetFleetSummaryRequest::default();
@@ -87,7 +85,7 @@ impl AgentService for Api {
     async fn group_agents(
         &self,
         request: Request<api::GroupAgentsRequest>,
-    ) -> Result<Response<api::GroupAgentsResponse>, Status> {
+    ) -> Reply<api::GroupAgentsResponse> {
         let mut groups = self.sum_fleet(&request, Api::groups).await?.into_inner();
         if Api::hides_secrets(&request) {
             groups = secrets::redacted(groups, secrets::hide_in_groups).await?;
@@ -98,14 +96,11 @@ impl AgentService for Api {
     async fn list_errors(
         &self,
         request: Request<api::ListErrorsRequest>,
-    ) -> Result<Response<api::ListErrorsResponse>, Status> {
+    ) -> Reply<api::ListErrorsResponse> {
         self.sum_fleet(&request, Api::errors).await
     }
 
-    async fn get_agent(
-        &self,
-        request: Request<api::GetAgentRequest>,
-    ) -> Result<Response<api::AgentDetail>, Status> {
+    async fn get_agent(&self, request: Request<api::GetAgentRequest>) -> Reply<api::AgentDetail> {
         self.require(&request, Act::Read)?;
         let (hides_secrets, caller) = (Api::hides_secrets(&request), self.caller(&request)?);
         let request = request.into_inner();
@@ -133,7 +128,7 @@ impl AgentService for Api {
     async fn agent_history(
         &self,
         request: Request<api::AgentHistoryRequest>,
-    ) -> Result<Response<api::AgentHistoryResponse>, Status> {
+    ) -> Reply<api::AgentHistoryResponse> {
         self.require(&request, Act::Read)?;
         let request = request.into_inner();
         let (partition, uid) = self.find_to_read(&request.uid)?;
@@ -153,7 +148,7 @@ impl AgentService for Api {
     async fn label_agents(
         &self,
         request: Request<api::LabelAgentsRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let operator = self.operator(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         agents::check_labels(request).map_err(status)?;
@@ -165,7 +160,7 @@ impl AgentService for Api {
     async fn restart_agents(
         &self,
         request: Request<api::RestartAgentsRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let actor = self.require(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         let selected = self.resolve_targets(&request.uids, &request.selector)?;
@@ -176,7 +171,7 @@ impl AgentService for Api {
     async fn forget_agent(
         &self,
         request: Request<api::ForgetAgentRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let operator = self.operator(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         let agent = self.find(&request.uid)?;
@@ -191,7 +186,7 @@ impl AgentService for Api {
     async fn forget_agents(
         &self,
         request: Request<api::ForgetAgentsRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let operator = self.operator(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         if request.selector.trim().is_empty() && request.state.is_empty() {
@@ -208,7 +203,7 @@ impl AgentService for Api {
     async fn retry_agents(
         &self,
         request: Request<api::RetryAgentsRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let actor = self.require(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         let selected = self.resolve_targets(&request.uids, &request.selector)?;
@@ -219,7 +214,7 @@ impl AgentService for Api {
     async fn resolve_owner(
         &self,
         request: Request<api::ResolveOwnerRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let operator = self.operator(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         check_text_length("reason", &request.reason)?;
@@ -233,7 +228,7 @@ impl AgentService for Api {
     async fn stop_collectors(
         &self,
         request: Request<api::StopCollectorsRequest>,
-    ) -> Result<Response<ChangedAgents>, Status> {
+    ) -> Reply<ChangedAgents> {
         let actor = self.require(&request, Act::StopCollectors)?;
         let request = request.get_ref();
         agents::check_stop(request).map_err(status)?;
@@ -245,7 +240,7 @@ impl AgentService for Api {
     async fn agents_at(
         &self,
         request: Request<api::AgentsAtRequest>,
-    ) -> Result<Response<api::AgentsAtResponse>, Status> {
+    ) -> Reply<api::AgentsAtResponse> {
         self.require(&request, Act::Read)?;
         let api = self.clone();
         let request = request.into_inner();

@@ -145,9 +145,7 @@ fn commonest(versions: BTreeMap<String, u64>) -> Vec<api::VersionCount> {
     let counts = versions
         .into_iter()
         .map(|(version, agents)| api::VersionCount { version, agents });
-    let mut counts: Vec<_> = counts.collect();
-    counts.sort_by_key(|count| Reverse(count.agents));
-    counts.truncate(VERSIONS_MAX);
+    let mut counts = super::counts::largest(counts, VERSIONS_MAX, |count| count.agents);
     counts.sort_by_cached_key(|count| Reverse(Version::parse(&count.version)));
     counts
 }

@@ -2,10 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use node::client::{GroupClient, ReadAudit, is_within};
+use node::client::{ReadAudit, is_within};
+use node::ledger::Ledger;
 use node::ledger::Replica;
 use partition::Partition;
 use partition::client::{PartitionClient, Query, StoreError};
+use partition::ledger::{Fatal, Mirror};
 use proto::api;
 use proto::store::ActRecord;
 use proto::wire::Encoded;
@@ -81,12 +83,12 @@ fn exported(group: &str, record: ActRecord) -> api::AuditEntry {
 
 /// Sends a group's entries in the time range, oldest first. Breaks if the client has gone or the read fails.
 fn export(
-    ledger: &dyn GroupClient,
+    ledger: &Ledger<impl Mirror>,
     range: &api::ExportAuditRequest,
     send: &Sender<Result<api::AuditEntry, Status>>,
 ) -> ControlFlow<()> {
     let mut flow = ControlFlow::Continue(());
-    let read = ledger.each_audit(&mut |record| {
+    let read = ledger.each_audit(|record| {
         let at_ms = record.act.as_ref().map_or(0, |act| act.at_ms);
         if is_within(at_ms, range.since_ms, range.until_ms) {
             let sent = send.blocking_send(Ok(exported(ledger.name(), record)));
@@ -95,7 +97,7 @@ fn export(
         flow
     });
     if let Err(error) = read {
-        let _ = send.blocking_send(Err(storage_error(&error)));
+        let _ = send.blocking_send(Err(storage_error(&Fatal::storage(error))));
         return ControlFlow::Break(());
     }
     flow
@@ -152,9 +154,9 @@ impl Query for VerifyAudit {
     }
 }
 
-fn verified(ledger: &dyn GroupClient) -> Result<api::VerifyAuditResponse, StoreError> {
+fn verified(ledger: &Ledger<impl Mirror>) -> Result<api::VerifyAuditResponse, StoreError> {
     let group = ledger.name().to_owned();
-    Ok(match ledger.verify()? {
+    Ok(match ledger.verify().map_err(Fatal::storage)? {
         Ok(head) => api::VerifyAuditResponse {
             group,
             entries: head.seq,

@@ -150,5 +150,5 @@ impl Reader {
 
 fn invalid_position() -> Status {
     let message = "the position is from other filters, from another server or from before a restore: watch without it, and fill the gap with ListAudit";
-    details::bad_field("position", "INVALID_POSITION", message.to_owned())
+    details::bad_field("position", "INVALID_POSITION", message)
 }

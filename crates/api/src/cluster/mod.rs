@@ -31,7 +31,7 @@ use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Api, check_text_length, heavy};
+use super::{Api, Reply, check_text_length, heavy};
 
 /// How long planning waits for leader elections to finish.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -46,10 +46,7 @@ struct Survey {
 
 #[tonic::async_trait]
 impl ClusterService for Api {
-    async fn get_cluster(
-        &self,
-        request: Request<GetClusterRequest>,
-    ) -> Result<Response<Cluster>, Status> {
+    async fn get_cluster(&self, request: Request<GetClusterRequest>) -> Reply<Cluster> {
         self.require(&request, Act::Read)?;
         let survey = self.survey().await;
         let mut cluster = survey.status;
@@ -62,10 +59,7 @@ impl ClusterService for Api {
         Ok(Response::new(cluster))
     }
 
-    async fn plan_cluster(
-        &self,
-        request: Request<PlanClusterRequest>,
-    ) -> Result<Response<ClusterPlan>, Status> {
+    async fn plan_cluster(&self, request: Request<PlanClusterRequest>) -> Reply<ClusterPlan> {
         self.require(&request, Act::Read)?;
         let Survey {
             found,
@@ -101,10 +95,7 @@ impl ClusterService for Api {
 
     type ApplyPlanStream = ReceiverStream<Result<ClusterProgress, Status>>;
 
-    async fn apply_plan(
-        &self,
-        request: Request<ApplyPlanRequest>,
-    ) -> Result<Response<Self::ApplyPlanStream>, Status> {
+    async fn apply_plan(&self, request: Request<ApplyPlanRequest>) -> Reply<Self::ApplyPlanStream> {
         let actor = self.require(&request, Act::ManageCluster)?;
         let reviewed = request.into_inner().plan;
         // Two plans would undo each other's steps. Take the permit before asking the other nodes, so that of two
@@ -137,10 +128,7 @@ impl ClusterService for Api {
         Ok(Response::new(ReceiverStream::new(progress)))
     }
 
-    async fn remove_node(
-        &self,
-        request: Request<RemoveNodeRequest>,
-    ) -> Result<Response<RemoveNodeResponse>, Status> {
+    async fn remove_node(&self, request: Request<RemoveNodeRequest>) -> Reply<RemoveNodeResponse> {
         let actor = self.require(&request, Act::ManageCluster)?;
         let request = request.into_inner();
         check_text_length("reason", &request.reason)?;
@@ -179,7 +167,7 @@ impl ClusterService for Api {
     async fn abandon_region(
         &self,
         request: Request<AbandonRegionRequest>,
-    ) -> Result<Response<AbandonRegionResponse>, Status> {
+    ) -> Reply<AbandonRegionResponse> {
         let actor = self.require(&request, Act::ManageCluster)?;
         let request = request.into_inner();
         check_text_length("region", &request.region)?;
@@ -203,10 +191,7 @@ impl ClusterService for Api {
 
     type BackupStream = ReceiverStream<Result<BackupPart, Status>>;
 
-    async fn backup(
-        &self,
-        request: Request<BackupRequest>,
-    ) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(&self, request: Request<BackupRequest>) -> Reply<Self::BackupStream> {
         let actor = self.require(&request, Act::ManageCluster)?;
         let node = self.node.clone();
         let Ok(permit) = node.backing_up.clone().try_acquire_owned() else {

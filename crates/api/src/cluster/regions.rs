@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use membership::{CONTROL, NodeId, Topology, group_of};
 use primitives::wording::plural;
 use proto::api::{Cluster, ClusterGroup, ClusterRegion};
@@ -209,12 +210,10 @@ fn majority<'a>(
     voters: &BTreeSet<NodeId>,
     domain_of: impl Fn(NodeId) -> &'a str,
 ) -> Option<&'a str> {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for voter in voters {
-        *counts.entry(domain_of(*voter)).or_default() += 1;
-    }
-    let mut domains = counts.into_iter();
-    domains.find_map(|(domain, count)| (2 * count >= voters.len()).then_some(domain))
+    let domains = voters.iter().map(|voter| domain_of(*voter)).sorted();
+    domains
+        .dedup_with_count()
+        .find_map(|(count, domain)| (2 * count >= voters.len()).then_some(domain))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use membership::{NodeId, observe::Observed};
 use proto::api::{Cluster, ClusterGateway, ClusterGroup, ClusterNode, ClusterReplica};
 use proto::cluster::{GatewayDescription, GroupDescription, Voters};
@@ -181,10 +182,10 @@ fn diverged_replicas(group: &ClusterGroup) -> impl Iterator<Item = String> {
 
 /// Reports replicas that differ with no majority. None should be replaced, because it may be the only correct copy.
 fn disputed_replicas(group: &ClusterGroup) -> Option<String> {
-    let nodes: Vec<String> = group.disputed.iter().map(u64::to_string).collect();
+    let nodes = group.disputed.iter().join(", ");
     (!nodes.is_empty()).then(|| format!(
-            "a majority to say which replica of {} is right (in doubt: node {}): bring all the group's nodes back and remove none. If every replica differs, restore a backup",
-            group.name, nodes.join(", ")
+            "a majority to say which replica of {} is right (in doubt: node {nodes}): bring all the group's nodes back and remove none. If every replica differs, restore a backup",
+            group.name
     ))
 }
 
@@ -291,22 +292,20 @@ fn group_problem(group: &ClusterGroup) -> Option<String> {
         ));
     }
     if !group.voters_after.is_empty() {
-        let after: Vec<String> = group.voters_after.iter().map(u64::to_string).collect();
         return Some(format!(
             "{} to finish changing its voters to nodes {} (no action needed)",
             group.name,
-            after.join(", ")
+            group.voters_after.iter().join(", ")
         ));
     }
     let behind = group
         .replicas
         .iter()
         .filter(|r| r.answers && r.behind > LAG_ENTRIES_MAX);
-    let behind: Vec<String> = behind
+    let nodes = behind
         .map(|r| format!("node {} ({} entries behind)", r.node, r.behind))
-        .collect();
-    let (name, nodes) = (&group.name, behind.join(", "));
-    (!behind.is_empty()).then(|| format!("replicas of {name} to catch up: {nodes}"))
+        .join(", ");
+    (!nodes.is_empty()).then(|| format!("replicas of {} to catch up: {nodes}", group.name))
 }
 
 #[cfg(test)]

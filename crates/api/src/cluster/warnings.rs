@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
+use itertools::Itertools;
 use membership::NodeId;
 use membership::observe::Observed;
 use membership::settings;
@@ -23,8 +24,8 @@ pub(super) fn add_settings(cluster: &mut Cluster, documents: &Documents) {
     for (flag, values) in settings::differences(documents) {
         let values = values
             .iter()
-            .map(|(value, ids)| format!("{value} on {}", nodes(ids)));
-        let values = values.collect::<Vec<_>>().join("; ");
+            .map(|(value, ids)| format!("{value} on {}", nodes(ids)))
+            .join("; ");
         cluster.warnings.push(format!(
             "--{flag} differs: {values}. Restart nodes until all have the same value"
         ));
@@ -41,8 +42,7 @@ pub(super) fn add_settings(cluster: &mut Cluster, documents: &Documents) {
 
 fn nodes(ids: &[u64]) -> String {
     let noun = if ids.len() == 1 { "node" } else { "nodes" };
-    let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
-    format!("{noun} {}", ids.join(", "))
+    format!("{noun} {}", ids.iter().join(", "))
 }
 
 pub(super) fn add_disks(cluster: &mut Cluster) {

@@ -214,18 +214,11 @@ fn add_verdicts(
             None | Some(Verdict::Sound) => continue,
             Some(Verdict::Refused(output)) => {
                 refusals += 1;
-                match refusals {
-                    ..=QUOTED_MAX => checks::error(
-                        FindingKind::Collector,
-                        role,
-                        format!("{binary} refuses its {field}: {output}"),
-                    ),
-                    _ => checks::error(
-                        FindingKind::Collector,
-                        role,
-                        format!("{binary} refuses its {field}, too"),
-                    ),
-                }
+                let message = match refusals {
+                    ..=QUOTED_MAX => format!("{binary} refuses its {field}: {output}"),
+                    _ => format!("{binary} refuses its {field}, too"),
+                };
+                checks::error(FindingKind::Collector, role, message)
             }
             Some(Verdict::NotValidated(why)) => checks::warning(
                 FindingKind::Collector,

@@ -21,14 +21,12 @@ use proto::api::family_service_server::FamilyService;
 use tonic::{Code, Request, Response, Status};
 
 use crate::operations::{Operator, status};
-use crate::{Api, heavy, long_errors, secrets};
+use crate::{Api, Reply, heavy, long_errors, secrets};
 pub(super) use diff::{DIFF_TIME, revision_diff};
 pub(super) use manifests::problems;
 pub(super) use show::{approval, summaries, summary, with_caveats};
 
-type Reply<T> = Result<Response<T>, Status>;
-
-fn reply(results: ops::Result<Vec<Outcome>>) -> Reply<api::ApplyResponse> {
+pub(super) fn reply(results: ops::Result<Vec<Outcome>>) -> Reply<api::ApplyResponse> {
     let results = results.map_err(status)?;
     Ok(Response::new(api::ApplyResponse { results }))
 }

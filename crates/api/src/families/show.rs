@@ -1,6 +1,6 @@
 //! Families, revisions, plans, sources and the budget as the API shows them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use control::documents::lookup;
@@ -14,6 +14,7 @@ use control::typed;
 use fleet::offer::AgentState;
 use fleet::rollout::PlanSpec;
 use fleet::waves::Size;
+use itertools::Itertools;
 use manifest::{
     drift_name, missing_name, owner_change_name, policy_text, settings_text, size_text,
     versions_text,
@@ -212,8 +213,8 @@ fn current(documents: &Documents, revision: &store::Revision) -> store::Revision
 /// Adds the caveats of the revision's approvals to its findings.
 pub(crate) fn with_caveats(revision: &store::Revision) -> store::Revision {
     let caveats = revision.given.iter().map(|given| given.caveat.as_str());
-    let caveats: BTreeSet<&str> = caveats.filter(|caveat| !caveat.is_empty()).collect();
-    let warnings = caveats.into_iter().map(|caveat| store::Finding {
+    let caveats = caveats.filter(|caveat| !caveat.is_empty());
+    let warnings = caveats.sorted().dedup().map(|caveat| store::Finding {
         note: false,
         kind: api::FindingKind::Approval.into(),
         severity: "warning".to_owned(),

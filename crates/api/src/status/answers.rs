@@ -50,12 +50,8 @@ fn about_agents(level: ClaimLevel, agents: u64, state: &str, summary: String) ->
 
 /// Such as `3 agents lost`.
 fn in_state(level: ClaimLevel, agents: u64, state: &str, words: &str) -> Option<Claim> {
-    about_agents(
-        level,
-        agents,
-        state,
-        format!("{} {words}", plural(agents, "agent")),
-    )
+    let text = format!("{} {words}", plural(agents, "agent"));
+    about_agents(level, agents, state, text)
 }
 
 fn troubled(filter: DeliveryFilter, agents: u64) -> Option<Claim> {
@@ -69,12 +65,8 @@ fn troubled(filter: DeliveryFilter, agents: u64) -> Option<Claim> {
 
 /// Losing the last connected agent is an outage.
 fn lost(agents: u64, connected: u64) -> Option<Claim> {
-    in_state(
-        if connected == 0 { Error } else { Warning },
-        agents,
-        "lost",
-        "lost",
-    )
+    let level = if connected == 0 { Error } else { Warning };
+    in_state(level, agents, "lost", "lost")
 }
 
 fn exporting_nothing(agents: u64) -> Option<Claim> {
@@ -87,11 +79,8 @@ fn unread(lists: [&[api::UnreadablePartition]; 2]) -> Option<Claim> {
 }
 
 pub fn unknown(cause: &str) -> Claim {
-    claim(
-        Warning,
-        ClaimSubject::Unspecified,
-        format!("Not known: {cause}"),
-    )
+    let text = format!("Not known: {cause}");
+    claim(Warning, ClaimSubject::Unspecified, text)
 }
 
 fn worst_first(mut claims: Vec<Claim>) -> Vec<Claim> {
@@ -116,12 +105,8 @@ pub fn what_runs(
     let (connected, healthy) = (sum(|it| it.connected), sum(|it| it.healthy));
     let of_connected = |level, agents, state| {
         let all = plural(connected, "connected agent");
-        about_agents(
-            level,
-            agents,
-            state,
-            format!("{} of {all} {state}", thousands(agents)),
-        )
+        let text = format!("{} of {all} {state}", thousands(agents));
+        about_agents(level, agents, state, text)
     };
 
     let mut claims = Vec::new();
@@ -137,12 +122,8 @@ pub fn what_runs(
     claims.extend(in_state(Error, sum(|it| it.failed), "failing", "failed"));
     claims.extend(unread([&links.unreadable, &summary.unreadable]));
     claims.extend(lost(absent.map_or(0, |it| it.agents), connected));
-    claims.extend(in_state(
-        Warning,
-        sum(|it| it.drifted),
-        "drifted",
-        "drifted",
-    ));
+    let drifted = sum(|it| it.drifted);
+    claims.extend(in_state(Warning, drifted, "drifted", "drifted"));
 
     if missing > 0 {
         let text = format!("{} missing", plural(missing, "expected collector"));
@@ -297,16 +278,12 @@ fn rules(compliance: &api::Compliance) -> Vec<Claim> {
         } else {
             "break"
         };
-        add(
-            Error,
-            format!("{} {verb} a rule", plural(compliance.violating, "agent")),
-        );
+        let agents = plural(compliance.violating, "agent");
+        add(Error, format!("{agents} {verb} a rule"));
     }
     if compliance.unknown > 0 {
-        add(
-            Warning,
-            format!("{} cannot be judged", plural(compliance.unknown, "agent")),
-        );
+        let agents = plural(compliance.unknown, "agent");
+        add(Warning, format!("{agents} cannot be judged"));
     }
 
     if !compliance.rules.is_empty()

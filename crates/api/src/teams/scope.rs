@@ -8,6 +8,7 @@ use control::revisions::packages;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
+use itertools::Itertools;
 use manifest::Manifest;
 use otelconfig::family::split_owner;
 use partition::client::agents::GetRow;
@@ -30,10 +31,9 @@ pub(super) struct Scope<'a> {
 }
 
 fn refusal(caller: &Actor, teams: &Teams, what: &str) -> Status {
-    let teams: Vec<_> = teams.iter().map(String::as_str).collect();
     outside(format!(
         "{what} does not belong to team {}, to which this role of {} is limited",
-        teams.join(" or "),
+        teams.iter().join(" or "),
         caller.name
     ))
 }

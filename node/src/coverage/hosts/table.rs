@@ -1,8 +1,7 @@
 //! Finds the header, the hosts and the environments in rows of cells. A row is never dropped unless it is a title, a
 //! header or a total, and a column is chosen only if no other one could be meant.
 
-use std::collections::HashSet;
-
+use itertools::Itertools;
 use proto::api::{HostListFile, HostListFormat};
 
 use super::rows::{self, Row};
@@ -174,10 +173,7 @@ impl Table {
     /// The number of different values that pass the test.
     fn distinct(&self, column: usize, test: fn(&str) -> bool) -> usize {
         let cells = self.rows.iter().map(|row| row.cell(column));
-        cells
-            .filter(|cell| test(cell))
-            .collect::<HashSet<_>>()
-            .len()
+        cells.filter(|cell| test(cell)).unique().count()
     }
 
     /// Names on one line, as from kubectl's jsonpath, or names of one domain on several, as from the AWS CLI.
@@ -512,11 +508,8 @@ fn take_header(
 fn columns(row: &Row, headers: &str) -> impl Iterator<Item = usize> + use<> {
     let rank = |cell: &str| headers.split_whitespace().position(|header| header == cell);
     let cells = row.cells().take(COLUMNS_MAX).enumerate();
-    let mut found: Vec<_> = cells
-        .filter_map(|(column, cell)| Some((rank(&simplified(cell))?, column)))
-        .collect();
-    found.sort_unstable();
-    found.into_iter().map(|(_, column)| column)
+    let found = cells.filter_map(|(column, cell)| Some((rank(&simplified(cell))?, column)));
+    found.sorted_unstable().map(|(_, column)| column)
 }
 
 fn entry(row: &Row, host: usize, environment: Option<usize>) -> Entry {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use control::revisions::compose::compose_spec;
 use control::revisions::leak_tests::Distributions;
+use itertools::Itertools;
 use manifest::Manifest;
 use otelconfig::family::ConfigMap;
 use partition::control::Documents;
@@ -70,24 +71,19 @@ fn config(
         .ok_or_else(|| invalid(&"manifest is missing"))?;
     let parsed = manifest::parse(&sent.path, &sent.yaml, &sent.files);
     let parsed = parsed.map_err(|mistakes| {
-        Status::invalid_argument(
-            mistakes
-                .first()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
-        )
+        let first = mistakes.first().map(ToString::to_string);
+        Status::invalid_argument(first.unwrap_or_default())
     })?;
     let [Manifest::Family(family)] = parsed.as_slice() else {
         return Err(invalid(&"the manifest must be exactly one Family"));
     };
     let (family, _) = compose_spec(documents, family).map_err(|error| invalid(&error))?;
     let Some(role) = family.roles.iter().find(|it| it.name == request.role) else {
-        let roles: Vec<_> = family.roles.iter().map(|it| it.name.as_str()).collect();
         return Err(invalid(&format!(
             "family {} has no role `{}`; its roles are {}",
             family.name,
             request.role,
-            roles.join(", ")
+            family.roles.iter().map(|it| &it.name).join(", ")
         )));
     };
     if family.variables.is_none() && !request.row.is_empty() {
