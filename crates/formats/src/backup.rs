@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use itertools::Itertools;
 use proto::api::backup_part::Part;
 use proto::api::{BackupGroup, BackupHeader};
 
@@ -169,14 +170,9 @@ fn check_groups(Summary { header, groups }: &Summary) -> Result<(), Error> {
     if expected.eq(found) {
         return Ok(());
     }
-    let names: Vec<&str> = groups
-        .iter()
-        .map(|(group, _)| group.name.as_str())
-        .collect();
-    Err(Error::Groups {
-        found: match names.is_empty() {
-            true => "no group".to_owned(),
-            false => names.join(", "),
-        },
-    })
+    let found = match groups.is_empty() {
+        true => "no group".to_owned(),
+        false => groups.iter().map(|(group, _)| &group.name).join(", "),
+    };
+    Err(Error::Groups { found })
 }

@@ -7,6 +7,7 @@ mod telemetry;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use otelconfig::add::sensitive::masks;
 use otelconfig::add::telemetry::{FILE, OWN_READER_ATTRIBUTE};
 use otelconfig::read::host;
@@ -148,17 +149,12 @@ fn replace_local_files<'a>(
             local.entry(id).or_insert(agent.name);
         }
     }
-    let named = Vec::from_iter(
-        local
-            .iter()
-            .take(NAMED_MAX)
-            .map(|(id, agent)| format!("{id} on {agent}")),
-    );
+    let named = local.iter().take(NAMED_MAX);
+    let named = named
+        .map(|(id, agent)| format!("{id} on {agent}"))
+        .join(", ");
     let why = if !named.is_empty() {
-        format!(
-            "agents run local pipelines that this config lacks ({})",
-            named.join(", ")
-        )
+        format!("agents run local pipelines that this config lacks ({named})")
     } else if !host::is_complete(&import.config) {
         "this config needs components from another file".to_owned()
     } else {

@@ -1,5 +1,6 @@
 //! Settings that are merged over the user's own. Helm, merge patches and the collector all replace lists, so these repeat the user's entries.
 
+use otelconfig::read::merge;
 use otelconfig::value::{Map, Value};
 use serde_json::Value as Json;
 
@@ -22,6 +23,15 @@ pub fn over(existing: &Value, additions: &Json) -> Map {
         patch.insert(key.clone(), merged);
     }
     patch
+}
+
+/// `config`, merged over the `defaults` that a chart or the Operator gives it.
+pub fn with_defaults(config: &Value, defaults: &Json) -> Value {
+    let defaults = over(&Value::Null, defaults);
+    Value::Map(merge::over(
+        defaults,
+        config.as_map().unwrap_or(&Map::new()),
+    ))
 }
 
 pub fn value(json: &Json) -> Value {

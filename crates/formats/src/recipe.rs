@@ -17,6 +17,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use itertools::Itertools;
 use otelconfig::judge::drops::SIGNALS;
 use otelconfig::read::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
@@ -89,8 +90,8 @@ impl Recipe {
     pub fn named(id: &str) -> Result<Recipe, String> {
         let found = built_in().iter().find(|it| it.id == id);
         found.cloned().ok_or_else(|| {
-            let ids = Vec::from_iter(built_in().iter().map(|it| it.id.as_str()));
-            format!("there is no recipe `{id}`: use one of {}", ids.join(", "))
+            let ids = built_in().iter().map(|it| &it.id).join(", ");
+            format!("there is no recipe `{id}`: use one of {ids}")
         })
     }
 

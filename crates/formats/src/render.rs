@@ -13,12 +13,14 @@ pub mod workloads;
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use otelconfig::add::sensitive::{branch, masks, sources};
 use otelconfig::read::model::{Config, EXTENSIONS, Kind};
 use otelconfig::value::Value;
 use proto::api::{OverlayRef, RenderOverlaysRequest, RenderOverlaysResponse};
 
 use crate::config_file::{ConfigFile, Form, Location};
+use crate::recipe::family_file::with_endings_of;
 pub use choice::Overlays;
 use composition::Composition;
 use earlier::{Earlier, Options};
@@ -120,7 +122,7 @@ pub fn render(
         .notes
         .extend(overlays.awaiting_rollout().filter(|_| !request.remove));
     response.file = match response.changed {
-        true => in_style_of(&request.file, &response.file),
+        true => with_endings_of(&request.file, &response.file),
         false => request.file.clone(),
     };
     Ok(response)
@@ -144,10 +146,9 @@ fn check_excluded(request: &RenderOverlaysRequest, file: &str) -> Result<(), Str
     for name in excluded_configs(request) {
         let count = all.iter().filter(|it| it.is_named(name)).count();
         if count != 1 {
-            let names = Vec::from_iter(all.iter().take(CONFIGS_MAX).map(|it| &*it.name));
+            let names = all.iter().take(CONFIGS_MAX).map(|it| &it.name).join(", ");
             return Err(format!(
-                "--exclude {name} names {count} configs: use one of {}",
-                names.join(", ")
+                "--exclude {name} names {count} configs: use one of {names}"
             ));
         }
     }
@@ -174,23 +175,15 @@ fn render_one(
     overlays: &Overlays,
     response: &mut RenderOverlaysResponse,
 ) -> Result<(), Error> {
+    let mut reporting = None;
     if let Some(settings) = request.report.as_ref().filter(|_| !request.remove)
         && let Some(text) = report::add(file, settings, &mut response.notes)?
     {
         (response.file, response.changed) = (text, true);
-        let file = ConfigFile::at(&response.file, location)?;
-        return write_overlays(&file, location, request, overlays, response);
+        reporting = Some(ConfigFile::at(&response.file, location)?);
     }
-    write_overlays(file, location, request, overlays, response)
-}
+    let file = reporting.as_ref().unwrap_or(file);
 
-fn write_overlays(
-    file: &ConfigFile,
-    location: &Location,
-    request: &RenderOverlaysRequest,
-    overlays: &Overlays,
-    response: &mut RenderOverlaysResponse,
-) -> Result<(), Error> {
     let result = match request.remove {
         true => Composition {
             config: file.without(masks::generated(file.config())),
@@ -283,22 +276,4 @@ fn masked(config: &Value) -> BTreeSet<&str> {
     let all = uses.flat_map(|(id, signal)| masks::patterns(config, id, signal));
     all.filter(|it| *it != masks::ANY && masks::is_built_in(it))
         .collect()
-}
-
-/// With the original's byte order mark, line endings and last line.
-fn in_style_of(original: &str, text: &str) -> String {
-    let mark = if original.starts_with('\u{feff}') {
-        "\u{feff}"
-    } else {
-        ""
-    };
-    let newline = if original.contains("\r\n") {
-        "\r\n"
-    } else {
-        "\n"
-    };
-    let unended = text
-        .strip_suffix('\n')
-        .filter(|_| !original.ends_with('\n'));
-    mark.to_owned() + &unended.unwrap_or(text).replace('\n', newline)
 }

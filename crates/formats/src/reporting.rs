@@ -151,8 +151,5 @@ pub fn metrics_endpoint(opamp: &str) -> Option<String> {
 pub fn with_operators_reader(config: &Value) -> Value {
     let reader = json!({"pull": {"exporter": {"prometheus": {"host": "0.0.0.0", "port": 8888}}}});
     let default = json!({"service": {"telemetry": {"metrics": {"readers": [reader]}}}});
-    Value::Map(merge::over(
-        patch::over(&Value::Null, &default),
-        config.as_map().unwrap_or(&Map::new()),
-    ))
+    patch::with_defaults(config, &default)
 }

@@ -7,6 +7,7 @@ mod overlay;
 mod period;
 
 use askama::Template;
+use itertools::Itertools;
 use primitives::wording::thousands;
 
 use super::document::{Caveat, Document, Kind, Line, Statement};
@@ -144,9 +145,9 @@ impl Statement {
         // An overlay's verdict has these counts.
         if self.overlay.is_none() {
             let statuses = self.statuses.iter();
-            let statuses = statuses.map(|it| format!("{} {}", thousands(it.agents), it.status));
+            let mut statuses = statuses.map(|it| format!("{} {}", thousands(it.agents), it.status));
             facts.extend([
-                ("Members", Vec::from_iter(statuses).join(", ")),
+                ("Members", statuses.join(", ")),
                 ("Late joiners", thousands(self.late_joiners)),
                 ("Absent", thousands(self.absent)),
                 ("Left out", thousands(self.left_out)),
@@ -155,8 +156,8 @@ impl Statement {
 
         if !self.overlays.is_empty() {
             let overlays = self.overlays.iter();
-            let overlays = overlays.map(|it| format!("{} version {}", it.name, it.version));
-            facts.push(("Overlays", Vec::from_iter(overlays).join(", ")));
+            let mut overlays = overlays.map(|it| format!("{} version {}", it.name, it.version));
+            facts.push(("Overlays", overlays.join(", ")));
         }
         facts.push(("Cluster", self.cluster.clone()));
         facts

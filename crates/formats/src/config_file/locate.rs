@@ -1,10 +1,12 @@
 //! Finds the collector configs in a file's documents.
 
+use itertools::Itertools;
 use otelconfig::read::model::{Kind, PIPELINES};
 use otelconfig::value::{Path, Segment, Value};
 use proto::yaml::Budget;
 
 use super::{Form, Location};
+use crate::patch::{list, text};
 
 /// Configs that one error names.
 const NAMED_MAX: usize = 10;
@@ -20,7 +22,7 @@ pub(super) fn choose(mut found: Vec<Location>, select: &str) -> Result<Location,
     if found.is_empty() {
         return Err("it has no collector config: pass a config, a ConfigMap, an OpenTelemetryCollector resource, or what `helm template` or `kustomize build` prints".to_owned());
     }
-    let names = Vec::from_iter(found.iter().take(NAMED_MAX).map(|it| &*it.name)).join(", ");
+    let names = found.iter().take(NAMED_MAX).map(|it| &it.name).join(", ");
     let is_exact = found.iter().any(|it| it.name == select);
     found.retain(|it| match is_exact {
         true => it.name == select,
@@ -38,7 +40,6 @@ pub(super) fn choose(mut found: Vec<Location>, select: &str) -> Result<Location,
 }
 
 fn locate(object: &Value, document: usize, at: &Path, budget: &mut Budget) -> Vec<Location> {
-    let text = |keys: &[&str]| object.at(keys).and_then(Value::as_str).unwrap_or_default();
     let location = |form, keys: &[&str], last: &str| Location {
         name: name(object, last),
         form,
@@ -47,13 +48,9 @@ fn locate(object: &Value, document: usize, at: &Path, budget: &mut Budget) -> Ve
         path: at.join(&Path::of(keys.iter().copied())),
         inner: Path::root(),
     };
-    match text(&["kind"]) {
+    match text(object, &["kind"]) {
         "List" => {
-            let items = object
-                .at(&["items"])
-                .and_then(Value::as_list)
-                .unwrap_or_default();
-            let items = items.iter().enumerate();
+            let items = list(object, &["items"]).enumerate();
             items
                 .flat_map(|(index, it)| locate(it, document, &at.key("items").index(index), budget))
                 .collect()
@@ -62,7 +59,7 @@ fn locate(object: &Value, document: usize, at: &Path, budget: &mut Budget) -> Ve
             .map(|key| location(Form::ConfigMap, &["data", key], key))
             .collect(),
         "OpenTelemetryCollector" => {
-            let form = if text(&["spec", "mode"]) == "sidecar" {
+            let form = if text(object, &["spec", "mode"]) == "sidecar" {
                 Form::Sidecar
             } else {
                 Form::Operator
@@ -94,7 +91,7 @@ fn locate(object: &Value, document: usize, at: &Path, budget: &mut Budget) -> Ve
 fn name(object: &Value, last: &str) -> String {
     let keys: [&[&str]; 3] = [&["kind"], &["metadata", "namespace"], &["metadata", "name"]];
     let parts = keys.iter().filter_map(|it| object.at(it)?.as_str());
-    Vec::from_iter(parts.chain([last]).filter(|it| !it.is_empty())).join("/")
+    parts.chain([last]).filter(|it| !it.is_empty()).join("/")
 }
 
 /// The keys of a ConfigMap that have a config.

@@ -8,6 +8,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use otelconfig::family::split_owner;
 use otelconfig::read::redact::redact;
 use otelconfig::value::{Path, Value};
@@ -125,8 +126,8 @@ fn find_role(file: &FamilyFile<'_>, family: &str, wanted: &str) -> Result<Path, 
         name => roles.get(name),
     };
     found.cloned().ok_or_else(|| {
-        let names = Vec::from_iter(roles.keys().map(|it| format!("{family}/{it}")));
-        format!("name the role that was imported: {}", names.join(" or "))
+        let names = roles.keys().map(|it| format!("{family}/{it}")).join(" or ");
+        format!("name the role that was imported: {names}")
     })
 }
 

@@ -371,7 +371,7 @@ pub(super) fn list(ids: &[&str]) -> Value {
 }
 
 /// The edited text with the original's byte order mark and line endings, also at its end.
-fn with_endings_of(original: &str, text: &str) -> String {
+pub(crate) fn with_endings_of(original: &str, text: &str) -> String {
     let mark = if original.starts_with('\u{feff}') {
         "\u{feff}"
     } else {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use manifest::{FamilySpec, delivered_config, written_config};
 use otelconfig::add::addon::Addon;
 use otelconfig::family::{Role, split_owner};
@@ -93,11 +94,10 @@ pub fn roles_of<'a>(family: &'a FamilySpec, name: &str) -> Result<Vec<&'a Role>,
             .filter(|it| name.is_empty() || it.name == name),
     );
     if roles.is_empty() {
-        let names = Vec::from_iter(family.roles.iter().map(|it| it.name.as_str()));
+        let names = family.roles.iter().map(|it| &it.name).join(" or ");
         return Err(format!(
-            "the family {} has no role {name}: use {}",
-            family.name,
-            names.join(" or ")
+            "the family {} has no role {name}: use {names}",
+            family.name
         ));
     }
     Ok(roles)
@@ -107,9 +107,7 @@ impl Target {
     fn name(&self) -> String {
         match self {
             Target::Addon(name) => name.clone(),
-            Target::Components(all) => {
-                Vec::from_iter(all.iter().map(|(_, id)| id.as_str())).join(", ")
-            }
+            Target::Components(all) => all.iter().map(|(_, id)| id).join(", "),
         }
     }
 
@@ -186,8 +184,8 @@ fn or_its_addon(role: &Role, target: Target) -> Target {
 fn absent(roles: &[&Role], owner: &str, name: &str) -> String {
     let all = roles.iter().flat_map(|it| inventory(it));
     let names = BTreeSet::from_iter(all.map(|it| it.name));
-    let listed = Vec::from_iter(names.into_iter().take(LISTED_MAX));
-    format!("{owner} has no `{name}`: it has {}", listed.join(", "))
+    let listed = names.iter().take(LISTED_MAX).join(", ");
+    format!("{owner} has no `{name}`: it has {listed}")
 }
 
 fn ambiguous(family: &str, name: &str, found: &[(&Role, Target)]) -> Advice {
@@ -195,8 +193,8 @@ fn ambiguous(family: &str, name: &str, found: &[(&Role, Target)]) -> Advice {
     let roles = BTreeSet::from_iter(found.iter().map(|(role, _)| role.name.as_str()));
     if roles.len() == 1 {
         let keys = found.iter().flat_map(|(_, it)| it.keys()).take(LISTED_MAX);
-        let keys = Vec::from_iter(keys.map(|key| format!("`{key}`")));
-        return problem.text(format!("pass {}", keys.join(" or ")));
+        let keys = keys.map(|key| format!("`{key}`")).join(" or ");
+        return problem.text(format!("pass {keys}"));
     }
 
     let choice = |role| (Remedy::Family(format!("{family}/{role}")), String::new());

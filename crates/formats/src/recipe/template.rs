@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use itertools::Itertools;
 use otelconfig::value::{Map, Value};
 use regex::{Captures, Regex};
 
@@ -74,10 +75,8 @@ impl Answers {
     /// It reads the text once, so a placeholder within an answer stays as it is.
     pub fn fill_text(&mut self, text: &str) -> Result<String, String> {
         let (mut filled, mut end) = (String::new(), 0);
-        for (whole, parts) in PLACEHOLDER
-            .find_iter(text)
-            .zip(PLACEHOLDER.captures_iter(text))
-        {
+        for parts in PLACEHOLDER.captures_iter(text) {
+            let whole = parts.get_match();
             self.filled += 1;
             if self.filled > PLACEHOLDERS_MAX {
                 return Err(format!(
@@ -183,7 +182,7 @@ fn is_directive(template: &Value) -> bool {
 
 fn part(name: &str) -> Result<Value, String> {
     let Some((_, text)) = PARTS.iter().find(|(it, _)| *it == name) else {
-        let names = Vec::from_iter(PARTS.iter().map(|(name, _)| *name)).join(", ");
+        let names = PARTS.iter().map(|(name, _)| name).join(", ");
         return Err(format!("there is no part `{name}`: use one of {names}"));
     };
     proto::yaml::parse(text).map_err(|why| format!("the part `{name}` is not valid: {why}"))

@@ -5,6 +5,7 @@ use otelconfig::read::model::{Config, EXTENSIONS, PIPELINES, write};
 use otelconfig::value::{Map, Value};
 
 use crate::config_file::{ConfigFile, Form};
+use crate::patch::text;
 
 /// Linux refuses to start a process with a variable above 128 KiB. The rest is room for the Operator's own formatting.
 const SIDECAR_BYTES_MAX: usize = 100 << 10;
@@ -65,11 +66,8 @@ pub(super) fn check_result(own: &Value, config: &Value, form: Form) -> Result<()
 
 /// Refuses values whose config the chart does not deploy.
 pub(super) fn check_used(file: &ConfigFile) -> Result<(), String> {
-    let setting = |key| file.siblings().at(&["configMap", key]);
-    let is_unused = setting("create") == Some(&Value::Bool(false))
-        || setting("existingName")
-            .and_then(Value::as_str)
-            .is_some_and(|it| !it.is_empty());
+    let is_unused = file.siblings().at(&["configMap", "create"]) == Some(&Value::Bool(false))
+        || !text(file.siblings(), &["configMap", "existingName"]).is_empty();
     match is_unused && matches!(file.form(), Form::Helm { .. }) {
         true => Err("with configMap.existingName or without configMap.create, the chart ignores this config: render the ConfigMap that the pods mount".to_owned()),
         false => Ok(()),

@@ -1,6 +1,7 @@
 //! The page of an overlay's rollout, and the sentences of its verdict.
 
 use askama::Template;
+use itertools::Itertools;
 use primitives::wording::{plural, thousands};
 
 use super::filters;
@@ -111,10 +112,10 @@ fn findings(statement: &Statement, overlay: &Overlay) -> Vec<String> {
 /// `3 passed, 1 failed`. `None` if all counts are zero.
 fn counts<'a>(counts: impl IntoIterator<Item = (u64, &'a str)>) -> Option<String> {
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-    let parts: Vec<String> = counts
+    let text = counts
         .map(|(count, what)| format!("{} {what}", thousands(count)))
-        .collect();
-    (!parts.is_empty()).then(|| parts.join(", "))
+        .join(", ");
+    (!text.is_empty()).then_some(text)
 }
 
 fn by_pattern(records: &Records) -> String {

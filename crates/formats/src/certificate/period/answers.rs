@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use primitives::wording::{duration, plural, thousands};
 use proto::api::Protection;
 
@@ -91,15 +92,9 @@ impl Statement {
             true => String::new(),
             false => format!(", in family {} only", self.family),
         };
-        let mut kinds = BTreeMap::<&str, u64>::new();
-        for caveat in &self.caveats {
-            *kinds.entry(&caveat.kind).or_default() += 1;
-        }
-        let mut caveats = Vec::from_iter(
-            kinds
-                .iter()
-                .map(|(kind, count)| format!("{kind} ({count})")),
-        );
+        let kinds = self.caveats.iter().map(|it| &it.kind).sorted();
+        let kinds = kinds.dedup_with_count();
+        let mut caveats = Vec::from_iter(kinds.map(|(count, kind)| format!("{kind} ({count})")));
         let causes = Vec::from_iter(self.causes.iter().map(Gap::summary));
         let mut answers = Vec::new();
         if let Some(text) = self.incomplete() {
@@ -190,7 +185,7 @@ impl Statement {
             let all = BTreeSet::from_iter(
                 all.map(|(name, uid)| if name.is_empty() { uid } else { name }),
             );
-            let names = Vec::from_iter(all.iter().take(NAMED_MAX).map(|it| it.as_str())).join(", ");
+            let names = all.iter().take(NAMED_MAX).join(", ");
             match all.len() {
                 0 => {}
                 1..=NAMED_MAX => answers.push((label, names)),
@@ -239,18 +234,17 @@ impl Statement {
                 groups.entry(text).or_default().insert(version.version);
             }
         }
-        let mut groups = Vec::from_iter(groups);
-        groups.sort_by_key(|it| it.1.first().copied());
+        let groups = groups.into_iter().sorted_by_key(|it| it.1.first().copied());
         let answer = |(text, numbers): (String, BTreeSet<u64>)| {
             let noun = if numbers.len() == 1 {
                 "version"
             } else {
                 "versions"
             };
-            let numbers = Vec::from_iter(numbers.iter().map(u64::to_string));
-            (label, format!("{noun} {}: {text}", numbers.join(", ")))
+            let numbers = numbers.iter().join(", ");
+            (label, format!("{noun} {numbers}: {text}"))
         };
-        groups.into_iter().map(answer).collect()
+        groups.map(answer).collect()
     }
 
     fn masked_records(&self) -> String {
@@ -272,17 +266,16 @@ impl Statement {
         }
         let stable = self.versions.iter().rfind(|it| it.state == "completed");
         let ended = stable.filter(|it| it.action != "mask" && it.started_at > newest.started_at);
-        let kinds = BTreeSet::from_iter(
-            self.versions
-                .iter()
-                .map(|it| (&it.action, &it.patterns, &it.scope)),
-        );
-        let others = match (ended, kinds.len()) {
+        let mut kinds = self
+            .versions
+            .iter()
+            .map(|it| (&it.action, &it.patterns, &it.scope));
+        let others = match (ended, kinds.all_equal()) {
             (Some(it), _) => format!(
                 ", until version {} ended masking at {}",
                 it.version, it.started_at
             ),
-            (_, 1) => String::new(),
+            (_, true) => String::new(),
             _ => format!(
                 " (version {}, started {}; other versions of the period differ)",
                 newest.version, newest.started_at
@@ -308,11 +301,8 @@ impl Statement {
             plural(examined, "examined record")
         );
         let agents = self.agents.iter().filter(|it| !it.excepted);
-        if let Some((from, to)) = agents
-            .clone()
-            .map(|it| &it.from)
-            .min()
-            .zip(agents.clone().map(|it| &it.to).max())
+        if let Some(from) = agents.clone().map(|it| &it.from).min()
+            && let Some(to) = agents.clone().map(|it| &it.to).max()
         {
             let kinds = BTreeSet::from_iter(agents.clone().flat_map(|it| it.detail.split(", ")));
             let to = if *to >= self.to {
@@ -327,7 +317,7 @@ impl Statement {
             };
             text += &format!(
                 " ({}), on {more}{}, from {from} until {to}",
-                Vec::from_iter(kinds).join(", "),
+                kinds.iter().join(", "),
                 plural(agents.count() as u64, "agent")
             );
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use primitives::wording::{plural, thousands};
 use serde::{Deserialize, Serialize};
 
@@ -105,12 +106,9 @@ impl Audit {
 
     /// `12 passed, 2 not tested`.
     pub(crate) fn test_summary(&self) -> String {
-        let outcomes = BTreeSet::from_iter(
-            self.tests
-                .iter()
-                .map(|it| (it.outcome != PASSED, &it.outcome)),
-        );
-        let counts = Vec::from_iter(outcomes.into_iter().map(|(_, outcome)| {
+        let outcomes = self.tests.iter().map(|it| &it.outcome).unique();
+        let outcomes = outcomes.sorted_by_key(|&it| (it != PASSED, it));
+        let counts = Vec::from_iter(outcomes.map(|outcome| {
             let own = self.tests.iter().filter(|it| it.outcome == *outcome);
             format!("{} {outcome}", thousands(own.map(|it| it.configs).sum()))
         }));
@@ -123,11 +121,10 @@ impl Audit {
 
 impl Covered {
     pub fn describe_times(&self) -> String {
-        let times = Vec::from_iter(
-            self.times
-                .iter()
-                .map(|[from, to]| format!("{from} to {to}")),
-        );
+        let mut times = self
+            .times
+            .iter()
+            .map(|[from, to]| format!("{from} to {to}"));
         let absences = if self.intermittent {
             ", with further absences"
         } else {
