@@ -1,6 +1,7 @@
 //! The values of `-o`, and the commands that support each.
 
 use clap::ValueEnum;
+use itertools::Itertools;
 
 use crate::exit::Failure;
 
@@ -29,15 +30,15 @@ impl Format {
         if self.suits(command) {
             return Ok(());
         }
-        let supported = Format::value_variants().iter();
-        let supported: Vec<_> = supported
+        let supported = Format::value_variants().iter().copied();
+        let supported = supported
             .filter(|format| format.suits(command))
-            .map(|format| format.name())
-            .collect();
-        let (command, name) = (command.join(" "), self.name());
+            .map(value_name)
+            .join(", ");
+        let (command, name) = (command.join(" "), value_name(self));
         Err(
             Failure::usage(format!("`muster {command}` does not support -o {name}"))
-                .hint(format!("use one of: {}", supported.join(", "))),
+                .hint(format!("use one of: {supported}")),
         )
     }
 
@@ -49,9 +50,10 @@ impl Format {
             Format::Github => command == ["lint"],
         }
     }
+}
 
-    fn name(self) -> String {
-        let value = self.to_possible_value();
-        value.map(|it| it.get_name().to_owned()).unwrap_or_default()
-    }
+/// How the command line spells `value`.
+pub fn value_name(value: impl ValueEnum) -> String {
+    let value = value.to_possible_value();
+    value.map(|it| it.get_name().to_owned()).unwrap_or_default()
 }

@@ -203,6 +203,15 @@ pub fn spinner(message: &str) -> ProgressBar {
     spinner
 }
 
+/// Adds the partitions that one more page could not read to those of the earlier pages.
+pub fn merge_unreadable(all: &mut Vec<UnreadablePartition>, page: Vec<UnreadablePartition>) {
+    for partition in page {
+        if !all.contains(&partition) {
+            all.push(partition);
+        }
+    }
+}
+
 /// Warns that a response lacks the agents of these partitions, or has stale data about them.
 pub fn warn_unreadable<'a>(partitions: impl IntoIterator<Item = &'a UnreadablePartition>) {
     unreadable_warnings(partitions).into_iter().for_each(notice);

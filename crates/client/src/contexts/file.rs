@@ -44,11 +44,13 @@ impl Context {
 
 impl Contexts {
     pub fn get(&self, name: &str) -> Result<&Context, Failure> {
-        self.contexts.get(name).ok_or_else(|| {
-            let what = format!("there is no context `{}`", clean(name));
-            Failure::new(Code::NotFound, what).hint("list them: muster context list")
-        })
+        self.contexts.get(name).ok_or_else(|| unknown(name))
     }
+}
+
+pub fn unknown(name: &str) -> Failure {
+    let what = format!("there is no context `{}`", clean(name));
+    Failure::new(Code::NotFound, what).hint("list them: muster context list")
 }
 
 /// The value of an environment variable, unless it is empty.

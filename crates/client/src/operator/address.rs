@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use itertools::Itertools;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 use crate::connection::Connection;
@@ -118,15 +119,11 @@ pub fn is_loopback(uri: &http::Uri) -> bool {
 
 /// Joins an error's sources. tonic's outermost error says only "transport error", so it is left out.
 pub fn causes(error: &dyn std::error::Error) -> String {
-    let mut causes: Vec<String> = std::iter::successors(error.source(), |e| e.source())
-        .map(ToString::to_string)
-        .collect();
-    causes.dedup();
-    if causes.is_empty() {
-        error.to_string()
-    } else {
-        causes.join(": ")
-    }
+    let Some(first) = error.source() else {
+        return error.to_string();
+    };
+    let causes = std::iter::successors(Some(first), |e| e.source());
+    causes.map(ToString::to_string).dedup().join(": ")
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@ use clap::Args;
 use proto::api::{self, RolloutState};
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, Families, Governance, Rollouts, idempotency_key};
+use crate::operator::client::{Client, Governance, Rollouts, idempotency_key};
+use crate::operator::families;
 use crate::operator::moment::revision;
 use crate::operator::overlays;
 use crate::output::{Output, can_ask, confirm, notice};
@@ -153,11 +154,7 @@ async fn read_revision(
     action: &str,
 ) -> Result<api::Revision, Failure> {
     let Some(overlay) = name.strip_prefix(PREFIX) else {
-        let request = api::GetFamilyRequest {
-            name: name.to_owned(),
-            revision: number,
-        };
-        let family = client.call(action, Families::get_family, &request).await?;
+        let family = families::read(action, name, number, client).await?;
         return Ok(family.revision.unwrap_or_default());
     };
     let detail = overlays::read(overlay, number, client).await?;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use proto::api;
-use tonic::{Status, Streaming};
+use tonic::Streaming;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Admin, Client, Cluster};
@@ -146,10 +146,7 @@ async fn export(range: TimeRange, client: &Client, out: Output) -> Result<(), Fa
     let bar = spinner("exporting");
     let mut stream = client.call(action, Admin::export_audit, &request).await?;
     let (mut entries, mut lines, mut unreadable) = (0u64, String::new(), None);
-    while let Some(entry) = next(&mut stream, &mut unreadable)
-        .await
-        .map_err(|status| client.failure(action, &status))?
-    {
+    while let Some(entry) = next(&mut stream, &mut unreadable, action, client).await? {
         entries += 1;
         lines += &serde_json::to_string(&entry)
             .map(|line| crate::render::text::escape_controls(&line))
@@ -175,13 +172,15 @@ async fn export(range: TimeRange, client: &Client, out: Output) -> Result<(), Fa
 async fn next<T>(
     stream: &mut Streaming<T>,
     unreadable: &mut Option<String>,
-) -> Result<Option<T>, Status> {
+    action: &str,
+    client: &Client,
+) -> Result<Option<T>, Failure> {
     match stream.message().await {
         Err(status) if is_unreadable(&status) => {
             *unreadable = Some(clean(status.message()));
             Ok(None)
         }
-        message => message,
+        message => message.map_err(|status| client.failure(action, &status)),
     }
 }
 
@@ -215,10 +214,7 @@ async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(),
         .call(action, Admin::verify_audit, &api::VerifyAuditRequest {})
         .await?;
     let (mut groups, mut unreadable) = (Vec::new(), None);
-    while let Some(group) = next(&mut stream, &mut unreadable)
-        .await
-        .map_err(|status| client.failure(action, &status))?
-    {
+    while let Some(group) = next(&mut stream, &mut unreadable, action, client).await? {
         bar.set_message(format!(
             "{} verified",
             plural(groups.len() as u64 + 1, "group")
@@ -246,10 +242,7 @@ async fn join(
     let request = api::ExportAuditRequest::default();
     let mut stream = client.call(action, Admin::export_audit, &request).await?;
     let mut unreadable = None;
-    while let Some(entry) = next(&mut stream, &mut unreadable)
-        .await
-        .map_err(|status| client.failure(action, &status))?
-    {
+    while let Some(entry) = next(&mut stream, &mut unreadable, action, client).await? {
         serde_json::to_string(&entry)
             .map_err(|error| error.to_string())
             .and_then(|line| log.take(&line))

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use formats::backup::{self, Key, Summary, Writer};
 use futures::future::LocalBoxFuture;
+use itertools::Itertools;
 use proto::api;
 use proto::api::backup_part::Part;
 use s3::{Location, Staged};
@@ -18,6 +19,7 @@ use tonic::Status;
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Cluster};
+use crate::operator::files::{directory_of, failed};
 use crate::output::{Output, notice, spinner};
 use crate::render::backup as render;
 use crate::render::backup::{Group, Report};
@@ -205,8 +207,8 @@ async fn to_file(file: &Path, key: Option<&Key>, source: &Source) -> Result<Repo
     let partial = partial_path(file);
     let report = write_verified(&partial, key, source).await;
     let result = report.and_then(|report| {
-        rename_no_replace(&partial, file).map_err(|error| unwritable(file, &error))?;
-        sync_parent(file).map_err(|error| unwritable(file, &error))?;
+        rename_no_replace(&partial, file).map_err(|error| failed("write", file, &error))?;
+        sync_parent(file).map_err(|error| failed("write", file, &error))?;
         Ok(report)
     });
     if result.is_err() {
@@ -265,7 +267,7 @@ fn create(partial: &Path) -> Result<BufWriter<File>, Failure> {
         .create_new(true)
         .mode(0o600)
         .open(partial);
-    let file = file.map_err(|error| unwritable(partial, &error))?;
+    let file = file.map_err(|error| failed("write", partial, &error))?;
     Ok(BufWriter::with_capacity(1 << 20, file))
 }
 
@@ -274,7 +276,7 @@ fn sync(sink: BufWriter<File>, partial: &Path) -> Result<(), Failure> {
         .into_inner()
         .map_err(std::io::IntoInnerError::into_error);
     let synced = file.and_then(|file| file.sync_all());
-    synced.map_err(|error| unwritable(partial, &error))
+    synced.map_err(|error| failed("write", partial, &error))
 }
 
 /// Streams the backup into `partial`. The outer error is final; the inner one is from the stream and may be retried.
@@ -329,7 +331,7 @@ async fn receive(
 fn check(file: &Path, key: Option<&Key>) -> Result<Report, Failure> {
     let Summary { header, groups } = backup::verify(file, key).map_err(|error| failure(&error))?;
     let bytes = std::fs::metadata(file)
-        .map_err(|error| unwritable(file, &error))?
+        .map_err(|error| failed("write", file, &error))?
         .len();
     let group = |(group, exported): (api::BackupGroup, _)| {
         let snapshot_format::Summary { applied, rows, .. } = exported;
@@ -369,28 +371,12 @@ fn partial_path(file: &Path) -> PathBuf {
 }
 
 fn sync_parent(file: &Path) -> std::io::Result<()> {
-    let parent = file
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
-}
-
-fn unwritable(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(
-        Code::Failed,
-        format!("cannot write {}: {error}", file.display()),
-    )
+    File::open(directory_of(file))?.sync_all()
 }
 
 /// The message includes the error's whole source chain.
 fn failure(error: &backup::Error) -> Failure {
-    Failure::new(
-        Code::Failed,
-        anyhow::Chain::new(error)
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(": "),
-    )
+    Failure::new(Code::Failed, anyhow::Chain::new(error).join(": "))
 }
 
 #[cfg(test)]

@@ -39,12 +39,10 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             out.show(&call.await?, |response, _| render::budget(response))
         }
         Command::Export => export::one(Object::budget(), 0, client, out).await,
-        Command::Delete {
-            options: DeleteOptions { yes, reason },
-        } => {
-            confirm(yes, "Delete the budget of the fleet?")?;
+        Command::Delete { options } => {
+            confirm(options.yes, "Delete the budget of the fleet?")?;
             let request = api::DeleteBudgetRequest {
-                reason,
+                reason: options.reason,
                 idempotency_key: idempotency_key(),
             };
             let call = client.call("delete the budget", Families::delete_budget, &request);

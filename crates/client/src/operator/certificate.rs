@@ -219,10 +219,9 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
     };
     if period::is_format_of(&text) {
         let document = period::Document::verify(&text, &key).map_err(refused)?;
-        args.html
-            .as_ref()
-            .map(|path| save(path, &document.page()))
-            .transpose()?;
+        if let Some(path) = &args.html {
+            save(path, &document.page())?;
+        }
         return match &args.host {
             Some(name) => show_covered(&document.statement, name, out),
             None => out.show(&document, render::verified_period),

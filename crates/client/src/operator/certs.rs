@@ -7,6 +7,7 @@ use clap::Subcommand;
 use tls::{Authority, IssueError, Name};
 
 use crate::exit::{Code, Failure};
+use crate::operator::files;
 use crate::output::Output;
 
 const NODE_VALIDITY: &str = "365d";
@@ -95,10 +96,5 @@ pub fn run(command: Command, out: Output) -> Result<(), Failure> {
 }
 
 fn create_dir(dir: &std::path::Path) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).map_err(|error| {
-        Failure::new(
-            Code::Failed,
-            format!("cannot create {}: {error}", dir.display()),
-        )
-    })
+    std::fs::create_dir_all(dir).map_err(|error| files::failed("create", dir, &error))
 }

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use itertools::Itertools;
 use proto::api;
 use tonic::Status;
 
@@ -193,7 +194,7 @@ async fn rehearse(
 
     let mut response = response?;
     let Some(object) = response.objects.pop() else {
-        let errors = Vec::from_iter(response.errors.iter().map(|it| clean(it))).join("\n  ");
+        let errors = response.errors.iter().map(|it| clean(it)).join("\n  ");
         return Err(Failure::new(
             Code::Failed,
             format!("cannot store family {}: {errors}", clean(family)),

@@ -268,10 +268,6 @@ impl Client {
         let credentials = self.credentials.clone();
         S::on(InterceptedService::new(self.channel.clone(), credentials))
     }
-
-    pub fn rollouts(&self) -> Rollouts {
-        self.service()
-    }
 }
 
 impl Credentials {

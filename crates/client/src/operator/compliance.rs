@@ -5,7 +5,7 @@ use proto::api;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Overlays};
-use crate::output::{Output, notice, warn_unreadable};
+use crate::output::{Output, merge_unreadable, notice, warn_unreadable};
 use crate::render::compliance as render;
 use crate::render::text::{plural, thousands};
 
@@ -57,11 +57,7 @@ pub async fn run(args: ComplianceArgs, client: &Client, out: Output) -> Result<(
         let page = call.await?;
         report.violations.extend(page.violations);
         report.next_page_token = page.next_page_token;
-        for partition in page.unreadable {
-            if !report.unreadable.contains(&partition) {
-                report.unreadable.push(partition);
-            }
-        }
+        merge_unreadable(&mut report.unreadable, page.unreadable);
     }
     let is_truncated = report.violations.len() > limit || !report.next_page_token.is_empty();
     report.violations.truncate(limit);

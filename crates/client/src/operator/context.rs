@@ -192,10 +192,7 @@ fn warn_overridden(connection: &Connection) {
 
 fn no_current(connection: &Connection) -> Failure {
     match (&connection.server, &connection.context) {
-        (None, Some(name)) => {
-            let what = format!("there is no context `{}`", clean(name));
-            Failure::new(Code::NotFound, what).hint("list them: muster context list")
-        }
+        (None, Some(name)) => file::unknown(name),
         (Some(_), _) => Failure::new(
             Code::NotFound,
             "no context is in use, because --server or MUSTER_SERVER is set",

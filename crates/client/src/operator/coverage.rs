@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use itertools::Itertools;
 use primitives::wording::thousands;
 use proto::api::{self, GapKind};
 use proto::operator::HOST_LIST_BYTES_MAX;
@@ -42,7 +43,7 @@ pub struct CoverageArgs {
     report: ReportArgs,
 }
 
-#[derive(Args)]
+#[derive(Args, Default, PartialEq)]
 struct ReportArgs {
     /// Only this expectation
     #[arg(long, value_name = "NAME")]
@@ -58,7 +59,7 @@ struct ReportArgs {
     limit: Option<usize>,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Kind {
     Missing,
     Silent,
@@ -114,13 +115,7 @@ pub async fn run(args: CoverageArgs, client: &Client, out: Output) -> Result<(),
     let Some(command) = args.command else {
         return report(args.report, client, out).await;
     };
-    let ReportArgs {
-        expectation,
-        environment,
-        only,
-        limit,
-    } = args.report;
-    if expectation.is_some() || environment.is_some() || !only.is_empty() || limit.is_some() {
+    if args.report != ReportArgs::default() {
         return Err(
             Failure::usage("options before the subcommand apply only to the report")
                 .hint("put the subcommand first"),
@@ -242,20 +237,15 @@ fn check_covered(report: &api::CoverageReport, kinds: &[GapKind]) -> Result<(), 
     let failing = counts
         .iter()
         .filter(|(kind, count)| *count > 0 && (kinds.is_empty() || kinds.contains(kind)));
-    let failing: Vec<String> = failing
+    let failing = failing
         .map(|(kind, count)| format!("{} {}", thousands(*count), render::kind(*kind)))
-        .collect();
-    match failing.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::new(
-            Code::NotCovered,
-            format!(
-                "coverage has gaps: {} of {} expected",
-                failing.join(", "),
-                thousands(total.expected)
-            ),
-        )),
+        .join(", ");
+    if failing.is_empty() {
+        return Ok(());
     }
+    let expected = thousands(total.expected);
+    let what = format!("coverage has gaps: {failing} of {expected} expected");
+    Err(Failure::new(Code::NotCovered, what))
 }
 
 impl Kind {

@@ -155,11 +155,8 @@ fn multiline(action: &str, status: &Status) -> Failure {
     let starts = |line: &&str| PATCH.iter().any(|mark| line.starts_with(mark));
     let reasons: Vec<&str> = message.lines().take_while(|line| !starts(line)).collect();
     let patch: Vec<&str> = message.lines().skip(reasons.len()).collect();
-    let reasons: Vec<String> = reasons.into_iter().map(clean).collect();
-    let reasons: Vec<String> = reasons
-        .into_iter()
-        .filter(|line| !line.is_empty())
-        .collect();
+    let reasons = reasons.into_iter().map(clean);
+    let reasons: Vec<String> = reasons.filter(|line| !line.is_empty()).collect();
     let failure = match reasons.as_slice() {
         [one] => Failure::new(status.code().into(), format!("cannot {action}: {one}")),
         several => {

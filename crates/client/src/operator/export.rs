@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use itertools::Itertools;
 use proto::api;
 use serde::Serialize;
 
@@ -153,8 +154,7 @@ async fn list(client: &Client, gaps: &mut Vec<String>) -> Result<Vec<Object>, Fa
 
 fn documents(export: &Export) -> String {
     let manifests = export.manifests.iter();
-    let documents: Vec<&str> = manifests.map(|it| it.manifest.yaml.as_str()).collect();
-    documents.join("---\n")
+    manifests.map(|it| &it.manifest.yaml).join("---\n")
 }
 
 /// Refuses a directory with files: a leftover from an earlier export would bring a deleted object back.

@@ -280,7 +280,7 @@ async fn delete(
     out.show(&call.await?, applied::applied)
 }
 
-async fn read(
+pub async fn read(
     action: &str,
     name: &str,
     revision: u64,

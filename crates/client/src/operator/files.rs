@@ -44,10 +44,7 @@ impl<'a> Replacement<'a> {
         if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             return Err(failed("write", path, &"it is not a regular file"));
         }
-        let directory = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        let file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")));
+        let file = tempfile::NamedTempFile::new_in(directory_of(path));
         let file = file.map_err(|error| failed("write", path, &error))?;
         Ok(Replacement { path, file })
     }
@@ -77,7 +74,13 @@ impl<'a> Replacement<'a> {
     }
 }
 
-fn failed(verb: &str, path: &Path, error: &dyn std::fmt::Display) -> Failure {
+/// The directory that contains `path`, which is `.` for a bare file name.
+pub fn directory_of(path: &Path) -> &Path {
+    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
+}
+
+pub fn failed(verb: &str, path: &Path, error: &dyn std::fmt::Display) -> Failure {
     Failure::new(
         Code::Failed,
         format!("cannot {verb} {}: {error}", path.display()),

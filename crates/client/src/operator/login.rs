@@ -141,7 +141,7 @@ pub async fn whoami(client: &Client, out: Output) -> Result<(), Failure> {
     out.show(&caller(client).await?, |caller, _| describe(caller))
 }
 
-async fn caller(client: &Client) -> Result<api::Caller, Failure> {
+pub async fn caller(client: &Client) -> Result<api::Caller, Failure> {
     let request = api::GetCallerRequest {};
     client
         .call("identify you", Admin::get_caller, &request)

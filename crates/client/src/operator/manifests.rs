@@ -9,10 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
+use itertools::Itertools;
 use proto::api::Manifest;
 use serde_json::Value;
 
 use crate::exit::Failure;
+use crate::operator::files::directory_of;
 use crate::render::text::{clean, clean_lines};
 use directory::{files_of, no_manifests, note_subdirectories};
 
@@ -98,13 +100,8 @@ fn load_one(path: &Path, given: &[PathBuf]) -> Result<(Vec<Loaded>, Vec<PathBuf>
             cases.push(file);
             continue;
         }
-        let directory = file.parent().filter(|it| !it.as_os_str().is_empty());
-        let directory = directory.unwrap_or(Path::new("."));
-        loaded.push(with_references(
-            &file.display().to_string(),
-            yaml,
-            directory,
-        ));
+        let name = file.display().to_string();
+        loaded.push(with_references(&name, yaml, directory_of(&file)));
     }
     Ok((loaded, cases))
 }
@@ -185,14 +182,10 @@ fn not_yaml(path: &str, yaml: &str, error: &str) -> Failure {
         .err()
         .map_or_else(|| what.to_owned(), |error| clean(&error.to_string()));
     let failure = Failure::usage(format!("{path} is not YAML: {what}"));
-    let excerpt: Vec<&str> = lines
-        .filter(|line| !line.contains("-->"))
-        .map(without_caption)
-        .collect();
-    if excerpt.is_empty() {
-        failure
-    } else {
-        failure.hint(excerpt.join("\n"))
+    let excerpt = lines.filter(|line| !line.contains("-->"));
+    match excerpt.map(without_caption).collect_vec().as_slice() {
+        [] => failure,
+        excerpt => failure.hint(excerpt.join("\n")),
     }
 }
 

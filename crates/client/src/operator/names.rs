@@ -1,6 +1,7 @@
 //! Looks up agent names by UID for display. This is best effort: if a lookup fails, the UID is shown.
 
 use futures::StreamExt;
+use itertools::Itertools;
 use proto::api;
 
 use crate::operator::client::{Agents, Client};
@@ -30,13 +31,8 @@ pub async fn lookup_into<'a>(
     uids: impl IntoIterator<Item = &'a str>,
     client: &Client,
 ) {
-    let mut unknown: Vec<&str> = uids
-        .into_iter()
-        .filter(|uid| !names.contains(uid))
-        .collect();
-    unknown.sort_unstable();
-    unknown.dedup();
-    unknown.truncate(NAMES_MAX);
+    let unknown = uids.into_iter().filter(|uid| !names.contains(uid));
+    let unknown = unknown.sorted_unstable().dedup().take(NAMES_MAX);
     let mut results = futures::stream::iter(unknown)
         .map(async |uid| (uid, name(uid, client).await))
         .buffer_unordered(CONCURRENCY);

@@ -1,6 +1,5 @@
 //! A stored object that has a manifest, as `muster edit` and `muster export` name it.
 
-use std::fmt;
 use std::str::FromStr;
 
 use proto::api::{self, get_manifest_request};
@@ -10,7 +9,8 @@ use crate::exit::Failure;
 use crate::operator::client::{Client, Families};
 use crate::render::text::clean;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Kind {
     Budget,
     Plan,
@@ -19,7 +19,8 @@ pub enum Kind {
     Family,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{}/{}", kind.name(), clean(name))]
 pub struct Object {
     pub kind: Kind,
     pub name: String,
@@ -27,13 +28,7 @@ pub struct Object {
 
 impl Kind {
     pub fn name(self) -> &'static str {
-        match self {
-            Kind::Budget => "budget",
-            Kind::Plan => "plan",
-            Kind::Policy => "policy",
-            Kind::Overlay => "overlay",
-            Kind::Family => "family",
-        }
+        self.into()
     }
 
     pub fn has_revisions(self) -> bool {
@@ -88,12 +83,6 @@ impl Object {
         };
         let request = api::GetManifestRequest { object, revision };
         client.call(&action, Families::get_manifest, &request).await
-    }
-}
-
-impl fmt::Display for Object {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.kind.name(), clean(&self.name))
     }
 }
 

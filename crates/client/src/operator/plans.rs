@@ -54,15 +54,12 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             };
             out.show(found.ok_or_else(unknown)?, render::plan)
         }
-        Command::Delete {
-            plan,
-            options: DeleteOptions { yes, reason },
-        } => {
-            confirm(yes, &format!("Delete plan {}?", clean(&plan)))?;
+        Command::Delete { plan, options } => {
+            confirm(options.yes, &format!("Delete plan {}?", clean(&plan)))?;
             let action = format!("delete plan {plan}");
             let request = api::DeletePlanRequest {
                 name: plan,
-                reason,
+                reason: options.reason,
                 idempotency_key: idempotency_key(),
             };
             let call = client.call(&action, Families::delete_plan, &request);

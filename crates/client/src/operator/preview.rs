@@ -5,6 +5,7 @@ use manifest::checks::is_error;
 use proto::api;
 
 use crate::exit::Failure;
+use crate::format::value_name;
 use crate::operator::client::{Client, Families};
 use crate::operator::moment::revision;
 use crate::operator::names;
@@ -58,15 +59,6 @@ pub enum Supersede {
     Continue,
 }
 
-impl Supersede {
-    pub fn name(self) -> &'static str {
-        match self {
-            Supersede::Restart => "restart",
-            Supersede::Continue => "continue",
-        }
-    }
-}
-
 pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let request = api::PreviewRequest {
         family: args.family,
@@ -75,7 +67,7 @@ pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), 
         back: args.back || args.baseline,
         baseline: args.baseline,
         with_defaults: false,
-        supersede: args.supersede.map_or("", Supersede::name).to_owned(),
+        supersede: args.supersede.map(value_name).unwrap_or_default(),
     };
     let preview = create(&request, client).await?;
     let names = names::lookup(render::examples(&preview), client, out).await;

@@ -3,7 +3,8 @@
 use proto::api::{self, RolloutState};
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, Families, Overlays, Rollouts};
+use crate::operator::client::{Client, Families, Rollouts};
+use crate::operator::overlays;
 use crate::render::overlays::PREFIX;
 use crate::render::text::{clean, shell_quote};
 
@@ -25,14 +26,7 @@ impl History {
 /// `family` may be `overlay/NAME`.
 pub async fn history(family: &str, client: &Client) -> Result<History, Failure> {
     if let Some(name) = family.strip_prefix(PREFIX) {
-        let request = api::GetOverlayRequest {
-            name: name.to_owned(),
-            version: 0,
-        };
-        let action = format!("read overlay {name}");
-        let detail = client
-            .call(&action, Overlays::get_overlay, &request)
-            .await?;
+        let detail = overlays::read(name, 0, client).await?;
         let head = detail.overlay.unwrap_or_default();
         return Ok(History {
             stable: head.stable,

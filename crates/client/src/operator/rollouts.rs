@@ -234,11 +234,13 @@ impl From<VerbArgs> for ProceedArgs {
     }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 enum Verb {
     Pause,
     Resume,
     Halt,
+    #[strum(to_string = "roll back")]
     Rollback,
 }
 
@@ -337,13 +339,7 @@ async fn order(verb: Verb, args: ProceedArgs, client: &Client) -> Result<api::Ro
         idempotency_key: idempotency_key(),
         without_regions,
     };
-    let name = match verb {
-        Verb::Pause => "pause",
-        Verb::Resume => "resume",
-        Verb::Halt => "halt",
-        Verb::Rollback => "roll back",
-    };
-    let action = format!("{name} rollout {}", args.rollout);
+    let action = format!("{verb} rollout {}", args.rollout);
     let rpc = async |rollouts: &mut Rollouts, request: api::RolloutVerb| match verb {
         Verb::Pause => rollouts.pause_rollout(request).await,
         Verb::Resume => rollouts.resume_rollout(request).await,

@@ -103,20 +103,14 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             );
             out.list(&call.await?, render::sources)
         }
-        Command::Set(SetArgs {
-            name,
-            plan,
-            drafts_only,
-            by,
-            by_anybody,
-        }) => {
-            let action = format!("set source {name}");
+        Command::Set(args) => {
+            let action = format!("set source {}", args.name);
             let request = api::SetSourceRequest {
-                name,
-                keep_plan: plan.is_none() && !drafts_only,
-                plan: plan.unwrap_or_default(),
-                appliers: by,
-                anybody: by_anybody,
+                name: args.name,
+                keep_plan: args.plan.is_none() && !args.drafts_only,
+                plan: args.plan.unwrap_or_default(),
+                appliers: args.by,
+                anybody: args.by_anybody,
                 idempotency_key: idempotency_key(),
             };
             let call = client.call(&action, Families::set_source, &request);

@@ -11,6 +11,7 @@ use proto::api::{self, RolloutState};
 use tokio::time::Instant;
 
 use crate::exit::{Code, Failure};
+use crate::format::value_name;
 use crate::operator::client::{Client, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
 use crate::operator::preview::Supersede;
@@ -186,7 +187,7 @@ async fn start(
     request.without_regions = options.without_region;
     request.skip_families = options.skip;
     request.reason = options.reason.unwrap_or_default();
-    request.supersede = options.supersede.map_or("", Supersede::name).to_owned();
+    request.supersede = options.supersede.map(value_name).unwrap_or_default();
     match options.preview {
         Some(id) => request.preview = id,
         None => confirm_preview(&mut request, options.yes, client, out).await?,

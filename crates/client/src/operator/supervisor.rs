@@ -10,7 +10,6 @@ pub mod start;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -49,7 +48,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const EXECUTABLE: &str = "/usr/local/bin/otelcol-contrib";
 const STORAGE: &str = "/var/lib/otelcol/supervisor";
 
-#[derive(Args, Clone)]
+#[derive(Args, Clone, Default)]
 pub struct SupervisorArgs {
     /// Supervisor version, e.g. 0.160 or v0.165.0
     #[arg(long = "version", value_name = "V")]
@@ -132,27 +131,10 @@ impl SupervisorArgs {
     fn new(release: Release, endpoint: String) -> Self {
         SupervisorArgs {
             release,
-            collector_version: None,
             endpoint,
-            executable: None,
             storage: STORAGE.to_owned(),
-            token_env: None,
-            ca_file: None,
-            client_cert: None,
-            client_key: None,
-            credential: None,
-            is_adopted: false,
-            attribute: vec![],
-            config_file: vec![],
-            unmasked: false,
-            safe_start: false,
-            start: None,
-            queue_budget: None,
-            until_configured: None,
-            collector_arg: vec![],
             apply_timeout: APPLY_TIMEOUT,
-            validate_config: false,
-            no_automatic_rollback: false,
+            ..Default::default()
         }
     }
 
@@ -249,7 +231,8 @@ impl SupervisorArgs {
 }
 
 /// A Supervisor version. The patch number only selects an image.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default, derive_more::Display)]
+#[display("{major}.{minor}")]
 pub struct Release {
     major: u64,
     minor: u64,
@@ -273,12 +256,6 @@ impl FromStr for Release {
             }),
             _ => Err("expected a version such as 0.160 or v0.165.0".to_owned()),
         }
-    }
-}
-
-impl fmt::Display for Release {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.major, self.minor)
     }
 }
 

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use proto::api;
 
 use crate::exit::{Code, Failure};
+use crate::format::value_name;
 use crate::operator::client::{Admin, Client, idempotency_key};
 use crate::output::{Output, notice};
 use crate::render::admin as render;
@@ -255,13 +256,6 @@ fn request(
         role: role.map(value_name).unwrap_or_default(),
         ..Default::default()
     })
-}
-
-fn value_name(value: impl ValueEnum) -> String {
-    value
-        .to_possible_value()
-        .map(|value| value.get_name().to_owned())
-        .unwrap_or_default()
 }
 
 fn key_value(text: &str) -> Result<(String, String), String> {

@@ -13,7 +13,7 @@ use proto::api::{self, Readiness};
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Upgrades};
-use crate::output::{Output, spinner, warn_unreadable};
+use crate::output::{Output, merge_unreadable, spinner, warn_unreadable};
 use crate::render::text::plural;
 use crate::render::upgrade as render;
 
@@ -136,11 +136,7 @@ async fn locally(
             };
             outcome.add_to(role, config);
         }
-        for partition in page.unreadable {
-            if !report.unreadable.contains(&partition) {
-                report.unreadable.push(partition);
-            }
-        }
+        merge_unreadable(&mut report.unreadable, page.unreadable);
         if page.next_page_token.is_empty() {
             return Ok(report);
         }

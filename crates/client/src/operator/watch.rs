@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::Client;
+use crate::operator::client::{Client, Rollouts};
 use crate::operator::diagnose::http_status;
 use crate::operator::names;
 use crate::operator::rollout::{self, Until};
@@ -119,10 +119,11 @@ async fn follow(
 ) -> Result<Rollout, Failure> {
     let request = WatchRolloutRequest { id: now.id.clone() };
     screen.update(&now, client).await?;
+    let mut rollouts = client.service::<Rollouts>();
     let mut retries = Retries::default();
     while !is_over(&now, through_halts) {
         let token = client.token();
-        let ended = match client.rollouts().watch_rollout(request.clone()).await {
+        let ended = match rollouts.watch_rollout(request.clone()).await {
             Ok(stream) => {
                 let mut stream = stream.into_inner();
                 loop {

@@ -1,5 +1,6 @@
 //! The output of `muster agents get` and `agents history`.
 
+use itertools::Itertools;
 use proto::api;
 use proto::enums::words;
 
@@ -122,7 +123,7 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> Strin
         or_dash(&agent.arch)
     );
     let (tone, health) = health(agent);
-    let fixes = agent
+    let mut fixes = agent
         .condition_reasons
         .iter()
         .filter_map(|it| for_condition(&agent.uid, it));
@@ -146,7 +147,7 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> Strin
             "Conditions",
             clean(&delivery::other_conditions(agent).join("; ")),
         ),
-        ("To fix", clean(&fixes.collect::<Vec<_>>().join("; "))),
+        ("To fix", clean(&fixes.join("; "))),
         ("Last seen", last_seen(agent)),
         (
             "First seen",
@@ -245,15 +246,9 @@ fn attributes(response: &api::AgentDetail) -> String {
 
 fn components(response: &api::AgentDetail) -> String {
     facts(response.components.iter().map(|kind| {
-        let names: Vec<String> = kind.components.iter().map(|name| clean(name)).collect();
-        (
-            kind.kind.as_str(),
-            format!(
-                "{}: {}",
-                plural(names.len() as u64, "type"),
-                names.join(", ")
-            ),
-        )
+        let count = plural(kind.components.len() as u64, "type");
+        let names = kind.components.iter().map(|name| clean(name)).join(", ");
+        (kind.kind.as_str(), format!("{count}: {names}"))
     }))
 }
 

@@ -8,7 +8,9 @@ use proto::api::{self, AgentState, Connection};
 use proto::enums::words;
 
 use crate::render::table::table;
-use crate::render::text::{age, assignment, clean, key_values, or_dash, plural, thousands};
+use crate::render::text::{
+    age, assignment, clean, key_values, name_or_uid, or_dash, plural, thousands,
+};
 use crate::render::{Style, Tone};
 
 /// Column widths in characters. `-o wide` does not truncate.
@@ -134,12 +136,7 @@ fn row(agent: &api::Agent, extra: Extra, style: &Style) -> Vec<Cell> {
     };
     let (tone, health) = health(agent);
     let mut row = vec![
-        clean(if agent.name.is_empty() {
-            &agent.uid
-        } else {
-            &agent.name
-        })
-        .into(),
+        name_or_uid(&agent.name, &agent.uid).into(),
         or_dash(&agent.version).into(),
         platform.into(),
         assignment(&agent.family, &agent.role, agent.revision).into(),

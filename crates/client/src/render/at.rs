@@ -5,7 +5,7 @@ use proto::api;
 
 use crate::render::Style;
 use crate::render::table::table;
-use crate::render::text::{assignment, clean, or_dash, short, timestamp};
+use crate::render::text::{assignment, clean, name_or_uid, or_dash, short, timestamp};
 
 pub fn at(response: &api::AgentsAtResponse, style: &Style) -> String {
     let title = format!("at {}\n", timestamp(response.at_ms));
@@ -27,16 +27,12 @@ pub fn at(response: &api::AgentsAtResponse, style: &Style) -> String {
 
 fn row(agent: &api::AgentAt, (ran, notes): (bool, bool), style: &Style) -> Vec<Cell> {
     let role = assignment(&agent.family, &agent.role, agent.revision);
-    let name = match agent.name.as_str() {
-        "" => clean(&agent.uid),
-        name => clean(name),
-    };
     let state = match agent.state.as_str() {
         "" => Cell::new("-"),
         state => style.state_cell(state),
     };
     let mut row = vec![
-        name.into(),
+        name_or_uid(&agent.name, &agent.uid).into(),
         role.into(),
         short(&agent.delivery_hash).into(),
         state,

@@ -3,7 +3,7 @@
 use proto::api;
 use serde::Serialize;
 
-use crate::render::table::table;
+use crate::render::table::{table, table_if_any};
 use crate::render::text::{clean, or_dash, short, thousands, timestamp};
 use crate::render::{Style, Tone};
 
@@ -87,10 +87,7 @@ pub fn verified(groups: &[api::VerifyAuditResponse], style: &Style) -> String {
 
 /// The result of `audit check`.
 pub fn chains(chains: &[Chain], style: &Style) -> String {
-    if chains.is_empty() {
-        return String::new();
-    }
-    table(
+    table_if_any(
         &["GROUP", ">ENTRIES", ">FROM", ">TO", "CHAIN", "HEAD"],
         chains.iter().map(|chain| {
             let status = match chain.problem.as_str() {

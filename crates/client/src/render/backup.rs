@@ -1,5 +1,6 @@
 //! The output of `muster backup` and `backup verify`.
 
+use itertools::Itertools;
 use proto::api::UnreadablePartition;
 use serde::Serialize;
 
@@ -81,7 +82,7 @@ pub fn report(report: &Report, _: &Style) -> String {
 /// Lists partitions with their regions, such as `inventory-4 (ap), inventory-5 (ap)`.
 pub fn partitions(partitions: &[UnreadablePartition]) -> String {
     let name = |it: &UnreadablePartition| clean(&format!("{} ({})", it.name, it.region));
-    partitions.iter().map(name).collect::<Vec<_>>().join(", ")
+    partitions.iter().map(name).join(", ")
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use proto::api::{
     WaveRollout, WaveState, Window,
 };
 
-use crate::render::text::{age, clean, plural, revision, timestamp};
+use crate::render::text::{age, clean, plural, prefixed, revision, timestamp};
 use crate::render::{Style, Tone, restart_risks};
 
 /// Longer times are shown in minutes or hours.
@@ -115,8 +115,7 @@ pub fn unconfirmed(rollout: &Rollout) -> Option<String> {
 /// `2 agents may still run r3: web-1, web-7`
 pub fn remaining(rollout: &Rollout, style: &Style) -> Option<String> {
     let remaining = rollout.remaining.as_ref()?;
-    let names = remaining.examples.iter().map(|uid| style.names.of(uid));
-    let mut names: Vec<String> = names.map(|name| name.to_string()).collect();
+    let mut names = Vec::from_iter(remaining.examples.iter().map(|uid| style.names.of(uid)));
     names.extend((remaining.agents > names.len() as u64).then(|| "…".to_owned()));
     let bad = match rollout.rollout_state() {
         RolloutState::Completed => revision(rollout.from),
@@ -230,10 +229,7 @@ fn debt_words(rollout: &Rollout, debt: &Debt, style: &Style) -> String {
         let owed = format!("review pending: muster rollout review {id} --note TEXT");
         return format!("{started}; {}", style.paint(Tone::Bad, &owed));
     }
-    let note = match clean(&debt.note) {
-        note if note.is_empty() => note,
-        note => format!(": {note}"),
-    };
+    let note = prefixed(": ", &debt.note);
     let (by, at) = (clean(&debt.reviewed_by), timestamp(debt.reviewed_ms));
     format!("{started}; reviewed by {by} at {at}{note}")
 }

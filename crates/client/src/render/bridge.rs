@@ -2,14 +2,11 @@
 
 use proto::api;
 
-use crate::render::table::table;
+use crate::render::table::table_if_any;
 use crate::render::text::{clean, or_dash};
 
 /// Empty for an agent that is not a bridge.
 pub fn collectors(collectors: &[api::BridgedCollector]) -> String {
-    if collectors.is_empty() {
-        return String::new();
-    }
     let row = |collector: &api::BridgedCollector| {
         let label = match (collector.has_config, collector.managed) {
             (false, _) => "-",
@@ -25,7 +22,7 @@ pub fn collectors(collectors: &[api::BridgedCollector]) -> String {
             label.to_owned(),
         ]
     };
-    table(
+    table_if_any(
         &["NAMESPACE", "NAME", "MODE", "VERSION", "RUNNING", "LABEL"],
         collectors.iter().map(row),
     )

@@ -1,5 +1,6 @@
 //! The output of `muster budget get`.
 
+use itertools::Itertools;
 use proto::api;
 
 use crate::render::table::table;
@@ -36,9 +37,7 @@ pub fn budget(budget: &api::Budget) -> String {
     ];
     let row = |load: &api::DomainLoad| {
         let by = load.by_rollout.iter();
-        let by: Vec<String> = by
-            .map(|(id, agents)| format!("{} {id}", thousands(*agents)))
-            .collect();
+        let mut by = by.map(|(id, agents)| format!("{} {id}", thousands(*agents)));
         let counts = [load.agents, load.allowed, load.unhealthy, load.in_work].map(thousands);
         let mut row = vec![match load.domain.as_str() {
             "" => format!("without {}", clean(&budget.label)),

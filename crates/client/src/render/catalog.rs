@@ -2,6 +2,7 @@
 
 use primitives::wording::plural;
 use proto::api::{self, CatalogChangeKind, CatalogEntry};
+use proto::enums::words;
 
 use crate::render::Style;
 use crate::render::table::table;
@@ -32,9 +33,7 @@ pub fn changes(diff: &api::DiffCatalogResponse, style: &Style) -> String {
             };
             let mut row = vec![
                 or_dash(agent.map_or("", |agent| &agent.name)),
-                kind.as_str_name()
-                    .trim_start_matches("CATALOG_CHANGE_KIND_")
-                    .to_lowercase(),
+                words(kind),
                 side(&change.before),
                 side(&change.after),
             ];

@@ -6,6 +6,7 @@ use formats::certificate::overlay::{
 };
 use formats::certificate::period;
 use formats::certificate::verdict::{self, ALLOWED, LIMIT, NEVER_CONNECTED};
+use itertools::Itertools;
 use primitives::wording::{plural, thousands};
 use proto::api::{self, Protection};
 use serde::Serialize;
@@ -228,7 +229,7 @@ fn caveats(caveats: &[api::Caveat], style: &Style) -> String {
         let text = format!("{} ({}{by}{detail})", caveat.subject, caveat.kind);
         clean(&text) + "\n"
     };
-    let limit = if style.wide { usize::MAX } else { CAVEATS };
+    let limit = style.limit(CAVEATS);
     let warnings = caveats.iter().filter(|it| verdict::is_warning(&it.kind));
     let limits = caveats.iter().filter(|it| it.kind == LIMIT);
     let limits = limits.map(|it| format!("{}: {}\n", clean(&it.subject), clean(&it.detail)));
@@ -242,12 +243,12 @@ fn caveats(caveats: &[api::Caveat], style: &Style) -> String {
 }
 
 fn members<'a>(total: u64, statuses: impl Iterator<Item = (u64, &'a str)>) -> String {
-    let statuses: Vec<String> = statuses
+    let statuses = statuses
         .map(|(agents, status)| format!("{} {}", thousands(agents), clean(status)))
-        .collect();
+        .join(", ");
     match statuses.is_empty() {
         true => thousands(total),
-        false => format!("{} ({})", thousands(total), statuses.join(", ")),
+        false => format!("{} ({statuses})", thousands(total)),
     }
 }
 

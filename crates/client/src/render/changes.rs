@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
 use proto::api;
 use serde::Serialize;
 
@@ -55,8 +56,7 @@ impl Seen {
         let mut events = Vec::new();
         for (index, (name, line)) in rows.enumerate() {
             // Padding and empty optional columns depend on the other items.
-            let words: Vec<_> = line.split_whitespace().filter(|it| *it != "-").collect();
-            let line = words.join(" ");
+            let line = line.split_whitespace().filter(|it| *it != "-").join(" ");
             let change = match before.remove(&name) {
                 None => Some(Change::Added),
                 Some(old) => (old != line).then_some(Change::Modified),

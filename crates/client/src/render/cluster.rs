@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use itertools::Itertools;
 use proto::api;
 
 use crate::render::Style;
@@ -74,10 +75,7 @@ fn upkeep(cluster: &api::Cluster, style: &Style) -> String {
             0 => "-".to_owned(),
             _ => format!("{} MiB", thousands(node.disk_free_bytes >> 20)),
         };
-        let expires = match node.certificate_expires_ms {
-            0 => "-".to_owned(),
-            at_ms => timestamp(at_ms),
-        };
+        let expires = timestamp(node.certificate_expires_ms);
         vec![node.id.to_string(), free, expires]
     };
     let headers = ["NODE", ">FREE DISK", "CERTIFICATE EXPIRES"];
@@ -126,13 +124,10 @@ fn regions(cluster: &api::Cluster) -> String {
         } else {
             ""
         };
-        let notes: Vec<&str> = [node.zone.as_str(), role]
-            .into_iter()
-            .filter(|note| !note.is_empty())
-            .collect();
-        match notes.as_slice() {
-            [] => node.id.to_string(),
-            notes => format!("{} ({})", node.id, clean(&notes.join(", "))),
+        let notes = [node.zone.as_str(), role].into_iter();
+        match notes.filter(|note| !note.is_empty()).join(", ").as_str() {
+            "" => node.id.to_string(),
+            notes => format!("{} ({})", node.id, clean(notes)),
         }
     };
     let row = |region: &api::ClusterRegion| {
@@ -152,7 +147,7 @@ fn regions(cluster: &api::Cluster) -> String {
             ),
             region.replication_factor.to_string(),
             gateways.count().to_string(),
-            or_dash(&nodes.map(describe).collect::<Vec<_>>().join(", ")),
+            or_dash(&nodes.map(describe).join(", ")),
         ]
     };
     let headers = [
@@ -171,11 +166,10 @@ fn gateways(gateways: &[api::ClusterGateway]) -> String {
         return String::new();
     }
     let row = |gateway: &api::ClusterGateway| {
-        let nodes: Vec<String> = gateway.nodes.iter().map(u64::to_string).collect();
         vec![
             clean(&gateway.name),
             or_dash(&gateway.address),
-            nodes.join(", "),
+            gateway.nodes.iter().join(", "),
         ]
     };
     table(
@@ -252,8 +246,7 @@ pub fn abandoned(region: &str, response: &api::AbandonRegionResponse) -> String 
 /// For example `node 3` or `nodes 3, 4`.
 pub fn nodes(ids: &[u64]) -> String {
     let noun = if ids.len() == 1 { "node" } else { "nodes" };
-    let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
-    format!("{noun} {}", ids.join(", "))
+    format!("{noun} {}", ids.iter().join(", "))
 }
 
 fn up(node: &api::ClusterNode) -> String {
@@ -281,12 +274,11 @@ fn replicas(group: &api::ClusterGroup) -> String {
 
 /// The result of the last consistency check between the group's replicas.
 fn compared(group: &api::ClusterGroup) -> String {
-    let nodes: Vec<String> = group.differs.iter().map(u64::to_string).collect();
-    match (nodes.as_slice(), group.same_at) {
+    match (group.differs.as_slice(), group.same_at) {
         ([], _) if !group.disputed.is_empty() => "disputed".to_owned(),
         ([], 0) => "not yet".to_owned(),
         ([], index) => format!("same at {index}"),
-        (nodes, _) => format!("node {} differs", nodes.join(", ")),
+        (nodes, _) => format!("node {} differs", nodes.iter().join(", ")),
     }
 }
 
@@ -296,12 +288,7 @@ fn applied(group: &api::ClusterGroup) -> String {
         (true, 0) => format!("{}: all", replica.node),
         (true, behind) => format!("{}: {behind} behind", replica.node),
     };
-    group
-        .replicas
-        .iter()
-        .map(replica)
-        .collect::<Vec<_>>()
-        .join(", ")
+    group.replicas.iter().map(replica).join(", ")
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! The output of `muster compliance`, and the groups of agents that escape an overlay.
 
 use proto::api::{self, GapCause};
+use proto::enums::words;
 
-use crate::render::table::table;
-use crate::render::text::{assignment, clean, or_dash, plural, thousands, timestamp};
+use crate::render::table::table_if_any;
+use crate::render::text::{assignment, clean, name_or_uid, or_dash, plural, thousands, timestamp};
 use crate::render::{Style, Tone};
 
 /// `-o wide` shows every group, and details in full.
@@ -48,21 +49,18 @@ pub fn report(report: &api::Compliance, style: &Style) -> String {
 
 /// The server sorts the groups by size, so without `all` the largest are shown.
 pub fn groups(groups: &[api::GapGroup], all: bool, style: &Style) -> String {
-    if groups.is_empty() {
-        return String::new();
-    }
     let (shown, rest) = groups.split_at(groups.len().min(if all { usize::MAX } else { GROUPS }));
     let row = |group: &api::GapGroup| {
         vec![
             thousands(group.agents),
-            cause(group.cause()).to_owned(),
+            cause(group.cause()),
             or_dash(&group.family),
             or_dash(&group.rule),
             style.fit(or_dash(&group.examples.join(", ")), DETAIL_WIDTH),
         ]
     };
     let headers = [">AGENTS", "CAUSE", "FAMILY", "RULE", "EXAMPLES"];
-    let mut text = table(&headers, shown.iter().map(row));
+    let mut text = table_if_any(&headers, shown.iter().map(row));
     if !rest.is_empty() {
         text += &format!(
             "… and {} with {}\n",
@@ -74,19 +72,12 @@ pub fn groups(groups: &[api::GapGroup], all: bool, style: &Style) -> String {
 }
 
 fn violations(violations: &[api::Violation], style: &Style) -> String {
-    if violations.is_empty() {
-        return String::new();
-    }
     let row = |it: &api::Violation| {
         let mut row = vec![
-            clean(if it.name.is_empty() {
-                &it.uid
-            } else {
-                &it.name
-            }),
+            name_or_uid(&it.name, &it.uid),
             assignment(&it.family, &it.role, 0),
             clean(&it.rule),
-            cause(it.cause()).to_owned(),
+            cause(it.cause()),
             style.fit(or_dash(&it.detail), DETAIL_WIDTH),
         ];
         row.extend(style.wide.then(|| clean(&it.uid)));
@@ -94,13 +85,10 @@ fn violations(violations: &[api::Violation], style: &Style) -> String {
     };
     let mut headers = vec!["NAME", "FAMILY", "RULE", "CAUSE", "DETAIL"];
     headers.extend(style.wide.then_some("UID"));
-    table(&headers, violations.iter().map(row))
+    table_if_any(&headers, violations.iter().map(row))
 }
 
 fn exceptions(exceptions: &[api::AcceptedException], style: &Style) -> String {
-    if exceptions.is_empty() {
-        return String::new();
-    }
     let row = |it: &api::AcceptedException| {
         vec![
             thousands(it.agents),
@@ -115,23 +103,13 @@ fn exceptions(exceptions: &[api::AcceptedException], style: &Style) -> String {
     let headers = [
         ">AGENTS", "RULE", "FAMILY", "SELECTOR", "UNTIL", "REASON", "EXAMPLES",
     ];
-    table(&headers, exceptions.iter().map(row))
+    table_if_any(&headers, exceptions.iter().map(row))
 }
 
-fn cause(cause: GapCause) -> &'static str {
+fn cause(cause: GapCause) -> String {
     match cause {
-        GapCause::Unassigned => "unassigned",
-        GapCause::Pinned => "pinned",
-        GapCause::Skipped => "skipped",
-        GapCause::FamilyConfig => "family config",
-        GapCause::MissingComponent => "missing component",
-        GapCause::NotApplied => "not applied",
-        GapCause::LocalPipeline => "local pipeline",
-        GapCause::UnknownConfig => "unknown config",
-        GapCause::Excluded => "excluded",
-        GapCause::Leaking => "leaking",
-        GapCause::ReportOnly => "report only",
-        GapCause::Unspecified => "other",
+        GapCause::Unspecified => "other".to_owned(),
+        cause => words(cause),
     }
 }
 

@@ -4,18 +4,16 @@ use std::fmt::Write;
 
 use primitives::wording::{plural, thousands};
 use proto::api::{self, GapKind, HostListFormat};
+use proto::enums::words;
 
 use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash};
 
-pub fn kind(kind: GapKind) -> &'static str {
+pub fn kind(kind: GapKind) -> String {
     match kind {
-        GapKind::Missing => "missing",
-        GapKind::Silent => "silent",
-        GapKind::Outdated => "outdated",
-        GapKind::Unmanaged => "unmanaged",
-        GapKind::Unspecified => "unknown",
+        GapKind::Unspecified => "unknown".to_owned(),
+        kind => words(kind),
     }
 }
 
@@ -75,7 +73,7 @@ fn groups(title: &str, groups: &[api::CoverageGroup]) -> String {
 fn row(gap: &api::CoverageGap, style: &Style) -> Vec<String> {
     let mut row = vec![
         or_dash(&gap.environment),
-        kind(gap.kind()).to_owned(),
+        kind(gap.kind()),
         match gap.name.as_str() {
             "" => format!("({})", plural(gap.agents, "agent")),
             name => clean(name),

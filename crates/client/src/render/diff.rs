@@ -1,5 +1,6 @@
 //! What `muster diff` says, as sections that are printed for a terminal here and as Markdown in `markdown`.
 
+use itertools::Itertools;
 use proto::api;
 
 use crate::render::applied::{findings, keep_config, not_checked, object};
@@ -206,9 +207,8 @@ fn all_effects(response: &api::DiffManifestsResponse, is_short: bool) -> Vec<api
 fn effects_of(diff: &api::ObjectDiff) -> Vec<api::Effect> {
     let of_preview = diff.preview.iter().flat_map(|it| &it.effects);
     let of_revisions = diff.revisions.iter().flat_map(|it| &it.effects);
-    let mut seen = std::collections::BTreeSet::new();
     let all = of_preview.chain(of_revisions);
-    let distinct = all.filter(|it| seen.insert((it.kind, &it.role, &it.subject, &it.signals)));
+    let distinct = all.unique_by(|&it| (it.kind, &it.role, &it.subject, &it.signals));
     distinct.cloned().collect()
 }
 
@@ -217,9 +217,8 @@ fn findings_of(diff: &api::ObjectDiff) -> (Vec<api::Finding>, Vec<api::Finding>)
     let of_result = diff.result.iter().flat_map(|it| &it.findings);
     let of_revisions = diff.revisions.iter().flat_map(|it| &it.findings);
     let of_preview = diff.preview.iter().flat_map(|it| &it.findings);
-    let mut seen = std::collections::BTreeSet::new();
     let all = of_result.chain(of_revisions).chain(of_preview);
-    let distinct = all.filter(|it| seen.insert((&it.role, &it.message)));
+    let distinct = all.unique_by(|&it| (&it.role, &it.message));
     distinct.cloned().partition(|it| it.note)
 }
 

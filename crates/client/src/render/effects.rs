@@ -1,5 +1,6 @@
 //! The consequences of a change that a reviewer must not miss.
 
+use itertools::Itertools;
 use proto::api;
 
 use crate::render::text::clean;
@@ -48,10 +49,7 @@ fn rotation_suffix<'a>(copy: &'a api::Effect, original: &api::Effect) -> Option<
 
 /// The first `limit` effects of each kind, and a line for the rest, so that many of one kind hide no other.
 pub fn first_of_each_kind(effects: &[api::Effect], limit: usize) -> Vec<api::Effect> {
-    let mut kinds = vec![];
-    for effect in effects {
-        kinds.extend((!kinds.contains(&effect.kind)).then_some(effect.kind));
-    }
+    let kinds = effects.iter().map(|it| it.kind).unique();
     let of_kind = |kind| {
         let mut listed: Vec<_> = effects
             .iter()
@@ -71,7 +69,7 @@ pub fn first_of_each_kind(effects: &[api::Effect], limit: usize) -> Vec<api::Eff
         }));
         listed
     };
-    kinds.into_iter().flat_map(of_kind).collect()
+    kinds.flat_map(of_kind).collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The output of `muster families get` and `families validate`.
 
+use itertools::Itertools;
 use manifest::checks::is_error;
 use proto::api;
 use proto::enums::words;
@@ -75,14 +76,15 @@ pub fn outdated(families: &[api::Family], style: &Style) -> String {
 /// Counts the drifted agents by kind, such as `3 content, 1 version`. Empty without drift.
 pub fn drift(family: &api::Family) -> String {
     let counts = family.drift.iter();
-    let counts = counts.map(|d| format!("{} {}", thousands(d.agents), words(d.drift_kind())));
-    counts.collect::<Vec<_>>().join(", ")
+    counts
+        .map(|d| format!("{} {}", thousands(d.agents), words(d.drift_kind())))
+        .join(", ")
 }
 
 /// For example `mask-emails r2, tenant-id r1`. Empty without overlays.
 pub fn overlay_versions(overlays: &[api::OverlayRef]) -> String {
     let name = |it: &api::OverlayRef| format!("{} {}", clean(&it.name), revision(it.version));
-    overlays.iter().map(name).collect::<Vec<_>>().join(", ")
+    overlays.iter().map(name).join(", ")
 }
 
 fn head(family: &api::Family, overlays: String, style: &Style) -> String {
@@ -227,11 +229,9 @@ fn failure(failure: &api::RevisionFailure) -> String {
 
 fn variables_section(variables: &api::Variables, full: bool) -> String {
     let line = |key: &str, row: &api::VariableRow| {
-        let values = row
-            .values
-            .iter()
-            .map(|(name, value)| format!("{name}={value:?}"));
-        clean(&format!("{key}: {}", values.collect::<Vec<_>>().join(" "))) + "\n"
+        let values = row.values.iter();
+        let mut values = values.map(|(name, value)| format!("{name}={value:?}"));
+        clean(&format!("{key}: {}", values.join(" "))) + "\n"
     };
     let rows: String = variables.rows.iter().map(|it| line(&it.key, it)).collect();
     let default = match &variables.default_row {
@@ -359,7 +359,7 @@ pub fn versions(counts: &[api::VersionCount]) -> String {
         "" => format!("{} unknown", it.agents),
         version => format!("{} × {}", it.agents, clean(version)),
     };
-    Vec::from_iter(counts.iter().map(count)).join(", ")
+    counts.iter().map(count).join(", ")
 }
 
 #[cfg(test)]

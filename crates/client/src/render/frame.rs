@@ -1,5 +1,6 @@
 //! One screen of `muster rollout watch` and `rollout get`: a progress bar for each wave, the status and the errors.
 
+use itertools::Itertools;
 use proto::api::{Reason, RoleState, Rollout, RolloutState, WaveRollout, WaveState};
 use proto::enums;
 
@@ -170,10 +171,10 @@ fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
         (counts.soaking, "to report healthy with the earlier config"),
     ];
     let steps = steps.into_iter().filter(|(agents, _)| *agents > 0);
-    let steps: Vec<_> = steps
+    let steps = steps
         .map(|(agents, step)| format!("{} {step}", plural(agents, "agent")))
-        .collect();
-    (!steps.is_empty()).then(|| format!("Waiting for {}", steps.join("; ")))
+        .join("; ");
+    (!steps.is_empty()).then(|| format!("Waiting for {steps}"))
 }
 
 fn wave(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use proto::api::{self, WindowState};
 use proto::enums::words;
 
@@ -78,7 +79,6 @@ pub fn approved(family: &str, response: &api::RevisionSummary, style: &Style) ->
         .map(|other| other.by.as_str())
         .collect();
     let found = approvers.len() as u64;
-    let people: Vec<String> = approvers.into_iter().map(clean).collect();
     let missing = u64::from(response.approvals).saturating_sub(found);
     let warnings = |path: &'static str| response.findings.iter().filter(move |it| it.path == path);
     let effect = match missing {
@@ -106,7 +106,7 @@ pub fn approved(family: &str, response: &api::RevisionSummary, style: &Style) ->
         "{what} approved with {}\n{found} of {} ({}); {effect}\n{warnings}",
         plan_name(&given.plan),
         plural(response.approvals.into(), "approval"),
-        people.join(", ")
+        approvers.into_iter().map(clean).join(", ")
     )
 }
 

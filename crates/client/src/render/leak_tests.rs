@@ -31,7 +31,7 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
     }
     let mut sorted: Vec<_> = results.iter().collect();
     sorted.sort_by_key(|it| outcome(it.outcome()).0);
-    let (shown, hidden) = sorted.split_at(sorted.len().min(limit(ROWS_MAX, style)));
+    let (shown, hidden) = sorted.split_at(sorted.len().min(style.limit(ROWS_MAX)));
     let row = |it: &&LeakTestResult| {
         let (_, name, tone) = outcome(it.outcome());
         let value = format!("{}{}", if it.keeps { "keeps " } else { "" }, it.value);
@@ -119,16 +119,12 @@ fn scope(results: &[LeakTestResult], style: &Style) -> String {
 }
 
 fn names(names: &[String], style: &Style) -> String {
-    let (shown, hidden) = names.split_at(names.len().min(limit(NAMES_MAX, style)));
+    let (shown, hidden) = names.split_at(names.len().min(style.limit(NAMES_MAX)));
     let shown = clean(&shown.join(", "));
     match hidden.len() {
         0 => shown,
         more => format!("{shown} and {more} more (-o wide lists them)"),
     }
-}
-
-fn limit(limit: usize, style: &Style) -> usize {
-    if style.wide { usize::MAX } else { limit }
 }
 
 #[cfg(test)]

@@ -4,11 +4,15 @@ pub mod incidents;
 
 use formats::certificate::period::METHOD;
 use formats::certificate::verdict;
+use itertools::Itertools;
 use primitives::wording::{duration, percent};
 use proto::api::{self, LeakStatus, Protection};
+use proto::enums::words;
 
-use crate::render::table::table;
-use crate::render::text::{clean, head, or_dash, plural, thousands, timestamp};
+use crate::render::table::{table, table_if_any};
+use crate::render::text::{
+    clean, head, name_or_uid, or_dash, plural, prefixed, thousands, timestamp,
+};
 use crate::render::{Style, Tone};
 
 /// `-o wide` shows every family and source, and details in full.
@@ -19,9 +23,7 @@ const NAME_WIDTH: usize = 50;
 
 /// `all`: the caller asked for every agent.
 pub fn report(leaks: &api::Leaks, all: bool, style: &Style) -> String {
-    let overlays = leaks.overlays.iter().map(|it| overlay(it, all, style));
-    let mut parts = Vec::from_iter(overlays);
-    if parts.is_empty() {
+    if leaks.overlays.is_empty() {
         return String::new();
     }
     let mut last = style.if_wide(format!("Method:  {METHOD}\n"));
@@ -34,8 +36,8 @@ pub fn report(leaks: &api::Leaks, all: bool, style: &Style) -> String {
             _ => format!("Limits of {}: {}\n", clean(&it.name), clean(&it.limits)),
         };
     }
-    parts.push(last);
-    parts.join("\n")
+    let overlays = leaks.overlays.iter().map(|it| overlay(it, all, style));
+    overlays.chain([last]).join("\n")
 }
 
 /// The server's sentence, in the colour of its verdict.
@@ -121,7 +123,7 @@ fn summary(leaks: &api::OverlayLeaks, total: &api::LeakCounts) -> String {
         .iter()
         .map(|it| format!("{} {}", thousands(it.agents), status(it.status())));
     let absent = (leaks.absent > 0).then(|| format!("{} absent", thousands(leaks.absent)));
-    let statuses = Vec::from_iter(statuses.chain(absent)).join(", ");
+    let statuses = statuses.chain(absent).join(", ");
     let agents = match statuses.as_str() {
         "" if total.examined > 0 => "none with a counted leak",
         "" => "none",
@@ -152,16 +154,9 @@ fn exposed_start(start: &api::ExposedStart) -> String {
 }
 
 fn agent_gaps(gaps: &[api::AgentGap], style: &Style) -> String {
-    if gaps.is_empty() {
-        return String::new();
-    }
     let row = |it: &api::AgentGap| {
         vec![
-            clean(if it.name.is_empty() {
-                &it.uid
-            } else {
-                &it.name
-            }),
+            name_or_uid(&it.name, &it.uid),
             or_dash(&it.family),
             or_dash(verdict::name(it.protection())),
             timestamp(it.from_ms),
@@ -169,7 +164,7 @@ fn agent_gaps(gaps: &[api::AgentGap], style: &Style) -> String {
             style.fit(or_dash(&it.detail), DETAIL_WIDTH),
         ]
     };
-    table(
+    table_if_any(
         &["NAME", "FAMILY", "VERDICT", "FIRST", "LAST", "DETAIL"],
         gaps.iter().map(row),
     )
@@ -188,16 +183,9 @@ fn version(leaks: &api::OverlayLeaks) -> String {
         leaks.version,
         leaks.patterns.join(", ")
     );
-    let others = Vec::from_iter(
-        leaks
-            .period
-            .iter()
-            .flat_map(|it| &it.other_versions)
-            .map(|it| format!("r{it}")),
-    );
-    if !others.is_empty() {
-        text += &format!("; the period also had {}", others.join(", "));
-    }
+    let others = leaks.period.iter().flat_map(|it| &it.other_versions);
+    let others = others.map(|it| format!("r{it}")).join(", ");
+    text += &prefixed("; the period also had ", &others);
     clean(&text)
 }
 
@@ -296,10 +284,7 @@ fn patterns(total: &api::LeakCounts) -> String {
         }));
     }
     rows.sort();
-    match rows.is_empty() {
-        true => String::new(),
-        false => table(&["PATTERN", "SIGNAL", ">EXAMINED", ">MATCHED"], rows),
-    }
+    table_if_any(&["PATTERN", "SIGNAL", ">EXAMINED", ">MATCHED"], rows)
 }
 
 /// Without `all`, only the signals that had a match.
@@ -311,29 +296,22 @@ fn families(families: &[api::FamilyLeaks], all: bool) -> String {
             let patterns = signal
                 .patterns
                 .iter()
-                .map(|(name, it)| format!("{} {name}", thousands(*it)));
+                .map(|(name, it)| format!("{} {name}", thousands(*it)))
+                .join(", ");
             rows.push(vec![
                 or_dash(&family.family),
                 clean(&signal.signal),
                 thousands(signal.examined),
                 thousands(signal.matched),
-                or_dash(&patterns.collect::<Vec<_>>().join(", ")),
+                or_dash(&patterns),
             ]);
         }
     }
-    match rows.is_empty() {
-        true => String::new(),
-        false => table(
-            &["FAMILY", "SIGNAL", ">EXAMINED", ">MATCHED", "PATTERNS"],
-            rows,
-        ),
-    }
+    let headers = ["FAMILY", "SIGNAL", ">EXAMINED", ">MATCHED", "PATTERNS"];
+    table_if_any(&headers, rows)
 }
 
 fn sources(sources: &[api::LeakSource], style: &Style) -> String {
-    if sources.is_empty() {
-        return String::new();
-    }
     let row = |it: &api::LeakSource| {
         vec![
             or_dash(&it.family),
@@ -348,22 +326,15 @@ fn sources(sources: &[api::LeakSource], style: &Style) -> String {
     let headers = [
         "FAMILY", "SERVICE", "SIGNAL", "FIELD", "PATTERN", ">MATCHED", ">MASKED",
     ];
-    table(&headers, sources.iter().map(row))
+    table_if_any(&headers, sources.iter().map(row))
 }
 
 fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
-    if agents.is_empty() {
-        return String::new();
-    }
     let row = |it: &api::AgentLeaks| {
         let mut row = vec![
-            clean(if it.name.is_empty() {
-                &it.uid
-            } else {
-                &it.name
-            }),
+            name_or_uid(&it.name, &it.uid),
             or_dash(&it.family),
-            status(it.status()).to_owned(),
+            status(it.status()),
             thousands(it.examined),
             thousands(it.matched),
             style.fit(or_dash(&it.detail), DETAIL_WIDTH),
@@ -384,21 +355,14 @@ fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
     if style.wide {
         headers.extend(["UID", "LAST MATCH"]);
     }
-    table(&headers, agents.iter().map(row))
+    table_if_any(&headers, agents.iter().map(row))
 }
 
-fn status(status: LeakStatus) -> &'static str {
+fn status(status: LeakStatus) -> String {
     match status {
-        LeakStatus::Leaking => "leaking",
-        LeakStatus::Leaked => "leaked",
-        LeakStatus::Matched => "matched",
-        LeakStatus::Uncounted => "uncounted (not verified)",
-        LeakStatus::Blind => "blind (not verified)",
-        LeakStatus::Waiting => "waiting",
-        LeakStatus::Idle => "idle",
-        LeakStatus::Excepted => "excepted",
-        LeakStatus::Clean => "clean",
-        LeakStatus::Unspecified => "other",
+        LeakStatus::Uncounted | LeakStatus::Blind => words(status) + " (not verified)",
+        LeakStatus::Unspecified => "other".to_owned(),
+        _ => words(status),
     }
 }
 

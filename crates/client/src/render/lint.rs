@@ -26,8 +26,9 @@ pub struct Problem {
     pub message: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, strum::Display)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Severity {
     Error,
     Warning,
@@ -92,10 +93,6 @@ pub fn github(report: &Report) -> String {
     let data = |text: &str| clean(text).replace('%', "%25");
     let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
     let command = |it: &Problem| {
-        let name = match it.severity {
-            Severity::Error => "error",
-            Severity::Warning => "warning",
-        };
         let line = match it.line {
             0 => String::new(),
             line => format!(",line={line}"),
@@ -103,7 +100,8 @@ pub fn github(report: &Report) -> String {
         // The job's log shows only the message, so that repeats the place.
         let message = data(&format!("{}: {}", it.place(), it.text()));
         format!(
-            "::{name} file={}{line},title=muster lint::{message}\n",
+            "::{} file={}{line},title=muster lint::{message}\n",
+            it.severity,
             property(&it.file)
         )
     };

@@ -1,5 +1,6 @@
 //! What collectors have logged, for `agents errors`, `agents get` and a failed `flow` check.
 
+use itertools::Itertools;
 use proto::api::{CheckEvidence, CollectorError};
 
 use crate::render::text::{clean, plural, timestamp};
@@ -21,8 +22,7 @@ fn summary(error: &CollectorError, style: &Style) -> String {
         plural(error.records, "record"),
         format!("the last {} ago", style.age(error.last_ms)),
     ];
-    let parts: Vec<String> = parts.into_iter().filter(|it| !it.is_empty()).collect();
-    clean(&parts.join(", "))
+    clean(&parts.iter().filter(|it| !it.is_empty()).join(", "))
 }
 
 fn tone(error: &CollectorError) -> Tone {

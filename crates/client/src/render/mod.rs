@@ -136,6 +136,11 @@ impl Style {
         }
     }
 
+    /// `most`, or no limit with `-o wide`.
+    pub fn limit(&self, most: usize) -> usize {
+        if self.wide { usize::MAX } else { most }
+    }
+
     /// `text` with `-o wide`, and otherwise nothing, which leaves out its fact or section.
     pub fn if_wide(&self, text: String) -> String {
         if self.wide { text } else { String::new() }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
+
 use crate::render::text::clean;
 
 /// How many trailing characters of a UID follow the name. UUIDv7s start with a timestamp, so only their ends differ.
@@ -37,8 +39,8 @@ impl Names {
         if examples.is_empty() {
             return String::new();
         }
-        let examples: Vec<String> = examples.iter().map(|uid| self.of(uid)).collect();
-        format!(", e.g. {}", examples.join(", "))
+        let names = examples.iter().map(|uid| self.of(uid)).join(", ");
+        format!(", e.g. {names}")
     }
 }
 

@@ -1,6 +1,7 @@
 //! The output of `muster notifications`.
 
 use proto::api::{self, WebhookDeliveryState, WebhookFormat};
+use proto::enums::words;
 use proto::operator::{SUBSCRIBABLE, type_name};
 
 use crate::render::Style;
@@ -24,12 +25,10 @@ pub fn webhooks(list: &api::ListWebhooksResponse, style: &Style) -> String {
         vec![
             clean(&webhook.name),
             clean(&webhook.origin),
-            if webhook.format() == WebhookFormat::Slack {
-                "slack"
-            } else {
-                "json"
-            }
-            .to_owned(),
+            match webhook.format() {
+                WebhookFormat::Slack => "slack".to_owned(),
+                _ => "json".to_owned(),
+            },
             if events.len() == SUBSCRIBABLE.len() {
                 "all".to_owned()
             } else {
@@ -71,10 +70,8 @@ pub fn deliveries(list: &api::ListDeliveriesResponse, style: &Style) -> String {
             WebhookDeliveryState::Pending if delivery.next_attempt_ms > style.now_ms => {
                 format!("retry in {}", age(delivery.next_attempt_ms - style.now_ms))
             }
-            WebhookDeliveryState::Pending => "pending".to_owned(),
-            WebhookDeliveryState::Delivered => "delivered".to_owned(),
-            WebhookDeliveryState::Failed => "failed".to_owned(),
             WebhookDeliveryState::Unspecified => "unknown".to_owned(),
+            state => words(state),
         };
         let mut row = vec![
             style.age(delivery.created_ms),

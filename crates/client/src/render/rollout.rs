@@ -1,6 +1,7 @@
 //! `rollout list` and `rollout get`.
 
 use comfy_table::Cell;
+use itertools::Itertools;
 use proto::api::{ErrorGroup, ListRolloutsResponse, Reason, Rollout, WaveRollout, WaveState};
 use proto::enums::words;
 
@@ -78,10 +79,7 @@ pub fn rollback_scope(rollout: &Rollout) -> String {
 
 /// One group of equal errors in a line, the error cut after `width` characters.
 pub fn error(group: &ErrorGroup, width: usize, style: &Style) -> String {
-    let text = match cut(&clean(&group.error), width) {
-        text if text.is_empty() => text,
-        text => format!(": {text}"),
-    };
+    let text = prefixed(": ", &cut(&clean(&group.error), width));
     format!(
         "{} {}{text}{}",
         plural(group.agents, "agent"),
@@ -115,7 +113,7 @@ pub fn wave_state(wave: &WaveRollout) -> String {
 
 /// Why the rollout entered its state. Empty if it has no cause.
 pub fn cause(rollout: &Rollout) -> String {
-    clean(&Vec::from_iter(rollout.causes.iter().map(Reason::sentence)).join(". "))
+    clean(&rollout.causes.iter().map(Reason::sentence).join(". "))
 }
 
 /// `halted. agent wave 1: 1 agent rejected the new config`

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
 use proto::api;
 
-use crate::render::text::{clean, clean_lines, cut, indent, key_values, or_dash, plural};
+use crate::render::text::{clean, clean_lines, cut, grouped, indent, key_values, or_dash, plural};
 use crate::render::{Style, Tone};
 
 /// Of a body or a list of attributes, except with `-o wide`.
@@ -15,17 +16,11 @@ pub fn logs(response: &api::RunSampleResponse, style: &Style) -> String {
     let read = plural(response.records_read, "record");
     let mut text = format!("{} makes {read} of the lines\n", clean(&response.receiver));
 
-    let mut groups: Vec<(Vec<&str>, &api::SampleOutput)> = Vec::new();
-    for output in &response.outputs {
-        match groups.iter_mut().find(|(_, it)| it.logs == output.logs) {
-            Some((exporters, _)) => exporters.push(&output.exporter),
-            None => groups.push((vec![&output.exporter], output)),
-        }
-    }
-    for (exporters, output) in groups {
+    for same in grouped(&response.outputs, |a, b| a.logs == b.logs) {
+        let output = same[0];
         let title = format!(
             "To {}: {}",
-            clean(&exporters.join(", ")),
+            clean(&same.iter().map(|it| &it.exporter).join(", ")),
             plural(output.records, "record")
         );
         text += &format!(
@@ -46,11 +41,7 @@ pub fn logs(response: &api::RunSampleResponse, style: &Style) -> String {
 
 /// A resource is printed when it changes.
 fn records(logs: &[api::SampleLog], style: &Style) -> String {
-    let limit = if style.wide {
-        usize::MAX
-    } else {
-        TEXT_CHARS_MAX
-    };
+    let limit = style.limit(TEXT_CHARS_MAX);
     let (mut text, mut resource) = (String::new(), &BTreeMap::new());
 
     for log in logs {

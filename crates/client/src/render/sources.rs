@@ -1,6 +1,7 @@
 //! The output of `muster sources`.
 
 use proto::api;
+use proto::enums::words;
 
 use crate::render::Style;
 use crate::render::table::table;
@@ -35,7 +36,7 @@ pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
         }
         row.extend([
             commit(source, style),
-            sync(source.sync()).to_owned(),
+            sync(source.sync()),
             style.age(source.applied_ms),
             or_dash(&source.applied_by),
         ]);
@@ -46,12 +47,10 @@ pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
         + &style.sections([("Not in sync", behind.collect())])
 }
 
-fn sync(state: api::SyncState) -> &'static str {
+fn sync(state: api::SyncState) -> String {
     match state {
-        api::SyncState::Unspecified => "-",
-        api::SyncState::Synced => "synced",
-        api::SyncState::Progressing => "progressing",
-        api::SyncState::OutOfSync => "out of sync",
+        api::SyncState::Unspecified => "-".to_owned(),
+        state => words(state),
     }
 }
 
@@ -71,7 +70,7 @@ fn behind(source: &api::Source, style: &Style) -> String {
         )
     };
     let lines: String = source.not_synced.iter().map(line).collect();
-    head(&lines, if style.wide { usize::MAX } else { BEHIND_LINES })
+    head(&lines, style.limit(BEHIND_LINES))
 }
 
 /// Confirms `sources set`.

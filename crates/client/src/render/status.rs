@@ -22,11 +22,7 @@ pub fn answers(status: &api::FleetStatus, style: &Style) -> String {
     for (question, claims) in questions(status) {
         text += &format!("{}\n", style.paint(Tone::Title, question));
 
-        let shown = if style.wide {
-            claims.len()
-        } else {
-            CLAIMS_SHOWN
-        };
+        let shown = style.limit(CLAIMS_SHOWN);
         for claim in claims.iter().take(shown) {
             text += &line(claim, style);
         }

@@ -11,14 +11,9 @@ pub fn table<C: Into<Cell>>(headers: &[&str], rows: impl IntoIterator<Item = Vec
     table
         .load_style(presets::NOTHING)
         .set_content_arrangement(ContentArrangement::Disabled);
-    table.set_header(
-        headers
-            .iter()
-            .map(|header| header.trim_start_matches('>'))
-            .collect::<Vec<_>>(),
-    );
+    table.set_header(headers.iter().map(|header| header.trim_start_matches('>')));
     for row in rows {
-        table.add_row(row.into_iter().map(Into::into).collect::<Vec<Cell>>());
+        table.add_row(row);
     }
     // `cell` has already decided whether to use colours, so skip comfy-table's own terminal detection.
     table.enforce_styling().style_text_only();
@@ -34,6 +29,18 @@ pub fn table<C: Into<Cell>>(headers: &[&str], rows: impl IntoIterator<Item = Vec
         .lines()
         .map(|line| format!("{}\n", line.trim_end()))
         .collect()
+}
+
+/// Like [`table`], but empty without rows, which leaves out its section.
+pub fn table_if_any<C: Into<Cell>>(
+    headers: &[&str],
+    rows: impl IntoIterator<Item = Vec<C>>,
+) -> String {
+    let mut rows = rows.into_iter().peekable();
+    match rows.peek() {
+        Some(_) => table(headers, rows),
+        None => String::new(),
+    }
 }
 
 /// Aligned `name  value` lines. Lines with an empty value are omitted.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
+use itertools::Itertools;
+
 pub use primitives::wording::{plural, thousands};
 
 /// A duration rounded down to one unit, such as `45s`, `3m`, `5h` or `12d`.
@@ -31,38 +33,22 @@ const TIMESTAMP_MAX_MS: u64 = 253_402_300_799_000;
 /// Replaces control characters, including newlines, with spaces, so that text from an agent cannot inject terminal
 /// escape sequences.
 pub fn clean(text: &str) -> String {
-    text.chars()
-        .map(|c| if is_terminal_control(c) { ' ' } else { c })
-        .collect::<String>()
-        .trim_end()
-        .to_owned()
+    blank_controls(text, &[]).trim_end().to_owned()
 }
 
 /// Like [`clean`], but keeps newlines and expands tabs.
 pub fn clean_lines(text: &str) -> String {
     let tabs = text.replace("\r\n", "\n").replace('\t', "    ");
-    tabs.chars()
-        .map(|c| {
-            if c != '\n' && is_terminal_control(c) {
-                ' '
-            } else {
-                c
-            }
-        })
-        .collect()
+    blank_controls(&tabs, &['\n'])
 }
 
 /// Like [`clean`], but keeps newlines and tabs, so that the patch still applies.
 pub fn clean_patch(text: &str) -> String {
-    text.chars()
-        .map(|c| {
-            if c != '\n' && c != '\t' && is_terminal_control(c) {
-                ' '
-            } else {
-                c
-            }
-        })
-        .collect()
+    blank_controls(text, &['\n', '\t'])
+}
+
+fn blank_controls(text: &str, kept: &[char]) -> String {
+    text.replace(|c: char| is_terminal_control(c) && !kept.contains(&c), " ")
 }
 
 /// Quotes `text` for a shell, if it needs quoting.
@@ -106,10 +92,14 @@ pub fn prefixed(prefix: &str, text: &str) -> String {
     }
 }
 
+/// The sanitised name of an agent, or its UID if it has none.
+pub fn name_or_uid(name: &str, uid: &str) -> String {
+    clean(if name.is_empty() { uid } else { name })
+}
+
 /// For example `env=prod,team=edge`, or `-` for an empty map.
 pub fn key_values(map: &BTreeMap<String, String>) -> String {
-    let pairs: Vec<String> = map.iter().map(|(k, v)| format!("{k}={v}")).collect();
-    or_dash(&pairs.join(","))
+    or_dash(&map.iter().map(|(k, v)| format!("{k}={v}")).join(","))
 }
 
 /// An agent's family, role and revision, such as `logs/gateway r7`. It is `-` for an agent without a family.

@@ -1,5 +1,6 @@
 //! The output of `muster flows --history`.
 
+use itertools::Itertools;
 use primitives::wording::{duration, percent, rate};
 use proto::api;
 
@@ -85,9 +86,7 @@ fn row(history: &api::ThroughputHistory, period: std::ops::Range<u64>) -> Vec<St
         .rollouts
         .iter()
         .filter(|it| period.contains(&it.started_ms));
-    let started = Vec::from_iter(
-        started.map(|it| format!("{} {}", clean(&it.family), revision(it.revision))),
-    );
+    let mut started = started.map(|it| format!("{} {}", clean(&it.family), revision(it.revision)));
 
     vec![
         timestamp(period.start),

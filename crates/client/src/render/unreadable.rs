@@ -1,5 +1,6 @@
 //! Warnings about partitions (shards of the agent inventory) that the server could not read.
 
+use itertools::Itertools;
 use proto::api::UnreadablePartition;
 
 use crate::render::text::clean;
@@ -7,16 +8,8 @@ use crate::render::text::clean;
 /// At most two lines: one for partitions whose agents are missing, and one for those with stale data.
 pub fn warnings(partitions: &[UnreadablePartition]) -> Vec<String> {
     let line = |(missing, effect): (bool, &str)| {
-        let mut names: Vec<String> = Vec::new();
-        for name in partitions
-            .iter()
-            .filter(|partition| partition.missing == missing)
-            .map(name)
-        {
-            if !names.contains(&name) {
-                names.push(name);
-            }
-        }
+        let affected = partitions.iter().filter(|it| it.missing == missing);
+        let names = affected.map(name).unique().collect_vec();
         (!names.is_empty()).then(|| {
             format!(
                 "warning: the agents of {} {effect}; see `muster cluster status`",

@@ -1,6 +1,7 @@
 //! Collector versions: the result of `muster upgrade check`, a role's packages, and their progress in a rollout.
 
 use comfy_table::Cell;
+use itertools::Itertools;
 use otelconfig::add::variables::row_names;
 use proto::api::{self, Readiness};
 
@@ -85,7 +86,7 @@ fn versions(counts: &[api::VersionCount]) -> String {
             thousands(it.agents)
         )
     };
-    or_dash(&counts.iter().map(one).collect::<Vec<_>>().join(", "))
+    or_dash(&counts.iter().map(one).join(", "))
 }
 
 fn problem(role: &api::RoleReadiness, problem: &api::UpgradeProblem) -> String {
@@ -119,8 +120,6 @@ pub fn progress(progress: &api::PackageProgress) -> String {
         (progress.installing, "installing"),
     ];
     let counts = counts.into_iter().filter(|(agents, _)| *agents > 0);
-    let parts: Vec<_> = counts
-        .map(|(agents, what)| format!("{} {what}", thousands(agents)))
-        .collect();
+    let mut parts = counts.map(|(agents, what)| format!("{} {what}", thousands(agents)));
     format!("packages: {}", parts.join(", "))
 }

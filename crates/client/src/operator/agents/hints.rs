@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use primitives::selector::{Selector, Term, Test};
 use proto::api::ListAttributeKeysRequest;
 
@@ -38,11 +39,10 @@ pub async fn exporting_nothing(client: &Client) {
     };
     let listed = client.call("list agents", Agents::list_agents, &request);
     if let Some(found) = listed.await.ok().filter(|it| it.total > 0) {
-        let names: Vec<_> = found.agents.iter().map(|it| clean(&it.name)).collect();
         notice(format_args!(
             "warning: nothing is exported by {}, such as {}; list them with `muster agents list --state 'exports nothing'`",
             plural(found.total, "managed agent"),
-            names.join(", ")
+            found.agents.iter().map(|it| clean(&it.name)).join(", ")
         ));
     }
 }

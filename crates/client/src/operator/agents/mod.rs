@@ -13,7 +13,9 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Agents, Client};
 use crate::operator::{list_watch, names};
-use crate::output::{Output, notice, now_ms, unreadable_warnings, warn_unreadable};
+use crate::output::{
+    Output, merge_unreadable, notice, now_ms, unreadable_warnings, warn_unreadable,
+};
 use crate::render::agent::{Part, detail, full, history, why};
 use crate::render::text::{clean, thousands};
 use crate::render::{agents as render, at as render_at, groups};
@@ -198,11 +200,7 @@ async fn read_pages(
         (all.total, all.config) = (page.total, page.config);
         all.unreadable_partitions = all.unreadable_partitions.max(page.unreadable_partitions);
         all.agents.extend(page.agents);
-        for partition in page.unreadable {
-            if !all.unreadable.contains(&partition) {
-                all.unreadable.push(partition);
-            }
-        }
+        merge_unreadable(&mut all.unreadable, page.unreadable);
         let read = u64::try_from(all.agents.len()).unwrap_or(u64::MAX);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() || read >= limit {

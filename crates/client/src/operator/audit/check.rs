@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 
 use fleet::audit::{Entry, Head, Record, Verifier};
+use itertools::Itertools;
 use primitives::digest::Digest;
 use serde::Deserialize;
 
@@ -27,8 +28,7 @@ pub fn run(files: &[PathBuf], out: Output) -> Result<(), Failure> {
 }
 
 pub fn names(files: &[PathBuf]) -> String {
-    let names: Vec<_> = files.iter().map(|f| f.display().to_string()).collect();
-    names.join(", ")
+    files.iter().map(|file| file.display()).join(", ")
 }
 
 /// The hash chains found in consecutive exports, which may overlap.

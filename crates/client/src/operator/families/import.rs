@@ -4,6 +4,7 @@ use formats::import::{
     DEFAULT_NAME, Import, candidates, family_name, from_files, imported, is_contested, manifest,
     next_precedence, notes, others, own_selector,
 };
+use itertools::Itertools;
 use primitives::selector::Selector;
 use proto::api;
 use serde_json::json;
@@ -57,11 +58,7 @@ async fn read(
     action: &str,
 ) -> Result<(Import, String, bool), Failure> {
     let failure = |code, why: &str| Failure::new(code, format!("cannot {action}: {}", clean(why)));
-    let files: Vec<_> = args
-        .from
-        .iter()
-        .map(|it| read_text(it))
-        .collect::<Result<_, _>>()?;
+    let files: Vec<_> = args.from.iter().map(|it| read_text(it)).try_collect()?;
     let mut agents = Vec::new();
     if let Some(uid) = args.agent.clone() {
         let request = api::GetAgentRequest {
@@ -106,10 +103,7 @@ async fn read(
 pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let action = match (&args.agent, &args.from[..]) {
         (Some(agent), []) => format!("import agent {agent}"),
-        (_, files) => format!(
-            "import {}",
-            Vec::from_iter(files.iter().map(|it| it.display().to_string())).join(", ")
-        ),
+        (_, files) => format!("import {}", files.iter().map(|it| it.display()).join(", ")),
     };
     let (import, selector, is_contested) = read(&args, client, &action).await?;
     let precedence = match args.precedence {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use formats::import::from_files;
 use formats::import::reimport::{self, Change, ChangeKind, Comparison, Side};
+use itertools::Itertools;
 use otelconfig::family::split_owner;
 use proto::api::{self, get_manifest_request::Object};
 use serde_json::json;
@@ -116,11 +117,7 @@ fn compare<'m>(
     manifest: &'m api::Manifest,
     is_redacted: bool,
 ) -> Result<Comparison<'m>, Failure> {
-    let files: Vec<String> = args
-        .from
-        .iter()
-        .map(|it| read_text(it))
-        .collect::<Result<_, _>>()?;
+    let files: Vec<String> = args.from.iter().map(|it| read_text(it)).try_collect()?;
     let select = args.select.as_deref().unwrap_or_default();
     let source = from_files(&files, select, &[], 0).map_err(|why| failed(args, &why))?;
     reimport::compare(manifest, &args.family, &source.config, is_redacted)

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use itertools::Itertools;
 use proto::api;
 
 use crate::exit::{Code, Failure};
@@ -139,16 +140,10 @@ fn report(
         ));
     }
     response.notes.iter().for_each(|it| notice(clean(it)));
-    let versions = Vec::from_iter(
-        response
-            .overlays
-            .iter()
-            .map(|it| format!("{} r{}", clean(&it.name), it.version)),
-    );
-    let versions = if versions.is_empty() {
-        "no overlay".to_owned()
-    } else {
-        versions.join(", ")
+    let version = |it: &api::OverlayRef| format!("{} r{}", clean(&it.name), it.version);
+    let versions = match response.overlays.as_slice() {
+        [] => "no overlay".to_owned(),
+        overlays => overlays.iter().map(version).join(", "),
     };
     match response.changed {
         true if is_check => {

@@ -24,8 +24,8 @@ use otelconfig::value::Value;
 use super::start::LocalFiles;
 use super::{STORAGE, SupervisorArgs, config, measured_budget};
 use crate::connection::Connection;
-use crate::exit::{Code, Failure};
-use crate::operator::files::read_text;
+use crate::exit::Failure;
+use crate::operator::files::{failed, read_text};
 use crate::render::text::clean;
 
 const SERVICE: &str = "otelcol-contrib";
@@ -196,12 +196,7 @@ impl ConfigArgs {
             return Ok(None);
         };
         let parsed = parse(&read_text(path)?).map(Some);
-        parsed.map_err(|why| {
-            Failure::new(
-                Code::Failed,
-                format!("cannot use {}: {}", path.display(), clean(&why)),
-            )
-        })
+        parsed.map_err(|why| failed("use", path, &clean(&why)))
     }
 
     fn config_file(&self) -> Result<Option<ConfigFile>, Failure> {

@@ -80,9 +80,8 @@ impl LocalFiles {
 
     /// `None` if the build is unknown.
     fn has(&self, kind: Kind, id: &str) -> Option<bool> {
-        let listed = self.build.as_ref()?.at(&[kind.section()]);
-        let listed = listed.and_then(Value::as_list).unwrap_or_default();
-        let mut names = listed.iter().filter_map(|it| it.at(&["name"])?.as_str());
+        let listed = formats::patch::list(self.build.as_ref()?, &[kind.section()]);
+        let mut names = listed.filter_map(|it| it.at(&["name"])?.as_str());
         Some(names.any(|it| it == type_of(id)))
     }
 

@@ -1,14 +1,16 @@
 //! Reads test cases with their inputs, finds the configs that they name, and runs them.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use itertools::Itertools;
 use leaktest::{Case, Collector, Input, Problem, Rig};
 use proto::api::TestOutcome;
 use state::control::variables::{pipeline_renderings, render};
 
 use super::objects::Objects;
 use crate::exit::{Code, Failure};
+use crate::operator::files::directory_of;
 use crate::operator::manifests::{read_file, resolve_inside};
 use crate::render::leak_tests::cases::{CaseProblem, CaseResult};
 use crate::render::text::clean;
@@ -45,10 +47,9 @@ pub fn prepare(files: &[PathBuf], objects: &Objects) -> Result<Vec<Prepared>, Fa
                     case.family
                 ));
             }
-            let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
             let text = read_file(&resolve_inside(
                 &file,
-                directory.unwrap_or(Path::new(".")),
+                directory_of(path),
                 &case.input_file,
             )?)?;
             let input =
@@ -74,20 +75,13 @@ pub fn prepare(files: &[PathBuf], objects: &Objects) -> Result<Vec<Prepared>, Fa
 /// One for each distinct rig among the rows that the case covers.
 fn configs(case: &Case, input: &Input, objects: &Objects) -> Result<Vec<Config>, String> {
     let name = &case.family;
-    let families: Vec<_> = objects
-        .families
-        .iter()
-        .filter(|it| it.name == *name)
-        .collect();
-    let family = match families.as_slice() {
-        [family] => family,
-        [] => {
-            return Err(format!(
-                "there is no family `{name}` in the manifests; pass its file with -f too"
-            ));
-        }
-        _ => return Err(format!("family {name} is defined twice")),
-    };
+    let named = objects.families.iter().filter(|it| it.name == *name);
+    let family = named
+        .at_most_one()
+        .map_err(|_| format!("family {name} is defined twice"))?
+        .ok_or_else(|| {
+            format!("there is no family `{name}` in the manifests; pass its file with -f too")
+        })?;
     let roles = objects
         .composed(family)
         .map_err(|error| error.to_string())?;
@@ -95,11 +89,10 @@ fn configs(case: &Case, input: &Input, objects: &Objects) -> Result<Vec<Config>,
         .iter()
         .find(|it| it.name == case.role)
         .ok_or_else(|| {
-            let names: Vec<_> = roles.iter().map(|it| it.name.as_str()).collect();
             format!(
                 "family {name} has no role `{}`; its roles are {}",
                 case.role,
-                names.join(", ")
+                roles.iter().map(|it| &it.name).join(", ")
             )
         })?;
     let rendered: Vec<_> = match (&case.row, family.variables.as_ref()) {

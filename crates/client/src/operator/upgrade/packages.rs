@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
+use formats::patch::{list, text};
 use formats::yaml_file::YamlFile;
 use otelconfig::collector::{ARCH_KEY, OS_KEY};
 use otelconfig::value::{Map, Path, Value};
@@ -61,7 +62,7 @@ pub async fn run(args: PackagesArgs, client: &Client, out: Output) -> Result<(),
     let file = YamlFile::parse(&read_text(&args.file)?).map_err(in_file)?;
     let (document, path, role) = find_role(&file, args.role.as_deref()).map_err(in_file)?;
     let base_url = base_url(&args)?;
-    let mut wanted = platforms(client, text_at(role, &["selector"])).await?;
+    let mut wanted = platforms(client, text(role, &["selector"])).await?;
     wanted.extend(args.platform.iter().cloned());
     wanted.extend(listed(role).iter().map(platform_of));
     let release = source::release(&args.checksums, args.distribution.as_deref(), &wanted).await?;
@@ -107,18 +108,12 @@ pub async fn run(args: PackagesArgs, client: &Client, out: Output) -> Result<(),
     }
 }
 
-fn text_at<'a>(value: &'a Value, keys: &[&str]) -> &'a str {
-    value.at(keys).and_then(Value::as_str).unwrap_or_default()
-}
-
 fn listed(role: &Value) -> &[Value] {
-    role.at(&["collector", "packages"])
-        .and_then(Value::as_list)
-        .unwrap_or_default()
+    list(role, &["collector", "packages"]).as_slice()
 }
 
 fn platform_of(package: &Value) -> Platform {
-    checksums::platform(text_at(package, &["os"]), text_at(package, &["arch"]))
+    checksums::platform(text(package, &["os"]), text(package, &["arch"]))
 }
 
 /// Returns the role's document, its path there, and the role.
@@ -128,11 +123,10 @@ fn find_role<'a>(
 ) -> Result<(usize, Path, &'a Value), String> {
     let (mut names, mut found) = (vec![], vec![]);
     let documents = file.documents().iter().enumerate();
-    for (document, family) in documents.filter(|(_, it)| text_at(it, &["kind"]) == "Family") {
-        let roles = family.at(&["spec", "roles"]).and_then(Value::as_list);
-        for (index, role) in roles.unwrap_or_default().iter().enumerate() {
-            let name = text_at(role, &["name"]);
-            let full_name = format!("{}/{name}", text_at(family, &["metadata", "name"]));
+    for (document, family) in documents.filter(|(_, it)| text(it, &["kind"]) == "Family") {
+        for (index, role) in list(family, &["spec", "roles"]).enumerate() {
+            let name = text(role, &["name"]);
+            let full_name = format!("{}/{name}", text(family, &["metadata", "name"]));
             if wanted.is_none_or(|it| it == name || it == full_name) {
                 found.push((document, Path::of(["spec", "roles"]).index(index), role));
             }
@@ -213,7 +207,7 @@ fn packages(
         };
         let before = old.iter().find(|it| platform_of(it) == *platform);
         let mut fields = before.and_then(Value::as_map).cloned().unwrap_or_default();
-        if before.is_some_and(|it| text_at(it, &["sha256"]) != archive.sha256) {
+        if before.is_some_and(|it| text(it, &["sha256"]) != archive.sha256) {
             let removed = ["signature", "signatureFile"].map(|key| fields.remove(key));
             if removed.iter().any(Option::is_some) {
                 warnings.push(format!("the package for {os}/{arch} needs a new signature"));
@@ -257,11 +251,11 @@ mod tests {
         let wanted: BTreeSet<_> = old.iter().map(platform_of).collect();
         let (new, warnings) = packages(&old, &wanted, &release, "https://a.example");
         assert_eq!(
-            Vec::from_iter(new.iter().map(|it| text_at(it, &["signature"]))),
+            Vec::from_iter(new.iter().map(|it| text(it, &["signature"]))),
             ["s", ""]
         );
         assert_eq!(
-            text_at(&new[1], &["url"]),
+            text(&new[1], &["url"]),
             "https://a.example/otelcol_0.165.0_linux_arm64.tar.gz"
         );
         assert_eq!(

@@ -1,5 +1,6 @@
 //! An agent's delivery status, as the server gives it.
 
+use itertools::Itertools;
 use proto::api::{Agent, DeliveryProblem, DeliveryState, DeliveryStatus, ReasonKind};
 
 use crate::render::text::clean;
@@ -56,8 +57,9 @@ pub fn describe(status: Option<&DeliveryStatus>, style: &Style) -> String {
     }
 
     let problems = status.problems.iter();
-    let problems = problems.map(|it| style.paint(problem_label(it).0, &clean(&it.summary)));
-    Vec::from_iter(problems).join("; ")
+    problems
+        .map(|it| style.paint(problem_label(it).0, &clean(&it.summary)))
+        .join("; ")
 }
 
 /// The conditions that the status does not already state.

@@ -1,5 +1,6 @@
 //! The commands that resolve a reason. The server's sentences name none.
 
+use itertools::Itertools;
 use proto::api::{FamilyStatus, MemberStatus, Reason, ReasonKind as Kind, Rollout, RolloutState};
 
 use crate::render::governance::with_plan;
@@ -21,15 +22,13 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
         RolloutState::Completed => rollout.causes.clone(),
         _ => vec![],
     };
-    let mut lines = Vec::new();
-    for reason in by_state.iter().chain(&waits(rollout)) {
-        for (purpose, command) in for_reason(rollout, reason) {
-            let line = clean(&format!("to {purpose}: muster {command}"));
-            if !lines.contains(&line) {
-                lines.push(line);
-            }
-        }
-    }
+    let waits = waits(rollout);
+    let reasons = by_state.iter().chain(&waits);
+    let mut lines = reasons
+        .flat_map(|reason| for_reason(rollout, reason))
+        .map(|(purpose, command)| clean(&format!("to {purpose}: muster {command}")))
+        .unique()
+        .collect_vec();
     lines.extend(for_overlay(rollout).map(|line| clean(&line)));
     lines
 }
@@ -67,8 +66,7 @@ fn for_overlay(rollout: &Rollout) -> Option<String> {
 fn without_regions(rollout: &Rollout, regions: &str) -> String {
     let is_rollback = rollout.rollout_state() == RolloutState::RollingBack;
     let verb = if is_rollback { "rollback" } else { "resume" };
-    let regions: Vec<_> = regions.split(',').map(shell_quote).collect();
-    let (id, regions) = (&rollout.id, regions.join(","));
+    let (id, regions) = (&rollout.id, regions.split(',').map(shell_quote).join(","));
     format!("rollout {verb} {id} --without-region {regions} --reason TEXT")
 }
 

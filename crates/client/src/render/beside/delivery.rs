@@ -57,10 +57,7 @@ fn split<'a>(
     style: &Style,
 ) -> (&'a [FlowDifference], &'a [FlowDifference]) {
     let all = &comparison.differences;
-    match style.wide {
-        true => (all, &[]),
-        false => all.split_at(all.len().min(DIFFERENCES_SHOWN)),
-    }
+    all.split_at(all.len().min(style.limit(DIFFERENCES_SHOWN)))
 }
 
 fn is_same(a: &FlowDifference, b: &FlowDifference) -> bool {

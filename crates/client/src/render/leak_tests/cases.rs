@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proto::api::{TestOutcome, TestedBinary};
 use serde::{Serialize, Serializer};
 
-use super::{limit, names, outcome};
+use super::{names, outcome};
 use crate::render::Style;
 use crate::render::table::{facts, table};
 use crate::render::text::{clean, cut, short};
@@ -116,10 +116,10 @@ pub fn results(results: &[CaseResult], style: &Style) -> String {
 
 fn problem(problem: &CaseProblem, style: &Style) -> String {
     let mut text = format!("  {}\n", clean(&problem.detail));
-    let shown = problem.records.len().min(limit(RECORDS_MAX, style));
+    let shown = problem.records.len().min(style.limit(RECORDS_MAX));
     let mut is_cut = shown < problem.records.len();
     for record in &problem.records[..shown] {
-        let line = cut(record, limit(WIDTH_MAX, style));
+        let line = cut(record, style.limit(WIDTH_MAX));
         is_cut |= line != *record;
         text += &format!("    {}\n", clean(&line));
     }

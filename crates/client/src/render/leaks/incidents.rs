@@ -1,6 +1,7 @@
 //! The incidents in the output of `muster leaks`.
 
 use formats::certificate::period::audit::Incident;
+use itertools::Itertools;
 use proto::api;
 
 use crate::render::Style;
@@ -11,11 +12,7 @@ const LISTED_MAX: usize = 10;
 const NAMED_MAX: usize = 10;
 
 pub(super) fn list(all: &[api::Incident], style: &Style) -> String {
-    let listed = if style.wide {
-        all.len()
-    } else {
-        all.len().min(LISTED_MAX)
-    };
+    let listed = all.len().min(style.limit(LISTED_MAX));
     let mut text: String = all[..listed].iter().map(|it| incident(it, style)).collect();
     if listed < all.len() {
         let more = plural((all.len() - listed) as u64, "more incident");
@@ -33,7 +30,7 @@ pub fn incident(found: &api::Incident, style: &Style) -> String {
             incident.describe_times(),
             incident.describe_records()
         ),
-        incident.describe_agents(if style.wide { usize::MAX } else { NAMED_MAX }),
+        incident.describe_agents(style.limit(NAMED_MAX)),
     ];
 
     if !found.remedy.is_empty() {
@@ -42,5 +39,5 @@ pub fn incident(found: &api::Incident, style: &Style) -> String {
     for it in &incident.explanations {
         lines.push(format!("explained by {}: {}", it.by, it.text));
     }
-    Vec::from_iter(lines.iter().map(|it| clean(it))).join("\n  ") + "\n"
+    lines.iter().map(|it| clean(it)).join("\n  ") + "\n"
 }

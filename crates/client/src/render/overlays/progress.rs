@@ -1,5 +1,6 @@
 //! The families of an overlay's rollout, as a screen and as a log.
 
+use itertools::Itertools;
 use proto::api::{FamilyProgress, FamilyStatus as Status, OverlayProgress};
 
 use super::{FAMILIES, families};
@@ -23,7 +24,7 @@ const STATUSES: [(Status, &str, Tone); 8] = [
 
 /// The stage, the number of families with each status, and a table of families. `-o wide` lists them all.
 pub fn screen(overlay: &OverlayProgress, style: &Style) -> String {
-    let counts = STATUSES.iter().filter_map(|(status, name, tone)| {
+    let mut counts = STATUSES.iter().filter_map(|(status, name, tone)| {
         let same = overlay.families.iter().filter(|it| it.status() == *status);
         let count = same.count();
         (count > 0).then(|| style.paint(*tone, &format!("{count} {name}")))
@@ -32,15 +33,11 @@ pub fn screen(overlay: &OverlayProgress, style: &Style) -> String {
         "{}{}: {}\n",
         stage(overlay).map_or_else(String::new, |stage| stage + ", "),
         families(overlay.families.len()),
-        counts.collect::<Vec<_>>().join(", ")
+        counts.join(", ")
     );
     let mut sorted: Vec<_> = overlay.families.iter().collect();
     sorted.sort_by_key(|it| (rank(it), it.stage));
-    let rest = sorted.split_off(
-        sorted
-            .len()
-            .min(if style.wide { usize::MAX } else { FAMILIES }),
-    );
+    let rest = sorted.split_off(sorted.len().min(style.limit(FAMILIES)));
     let mut headers = vec![
         "FAMILY",
         "OWNER",

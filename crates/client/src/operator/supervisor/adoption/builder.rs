@@ -1,5 +1,6 @@
 //! The lines that a manifest of the collector builder lacks.
 
+use formats::patch::list;
 use otelconfig::value::Value;
 
 use super::super::Release;
@@ -30,12 +31,7 @@ pub(super) fn lines(release: Release, manifest: &Value) -> String {
     let (mut text, mut previous) = (String::new(), "");
     for (kind, repository, package, purpose) in NEEDED.into_iter().chain(nop) {
         let module = format!("{repository}/{kind}/{package}");
-        let listed = manifest
-            .at(&[&format!("{kind}s")])
-            .and_then(Value::as_list)
-            .unwrap_or_default();
-        let mut modules = listed
-            .iter()
+        let mut modules = list(manifest, &[&format!("{kind}s")])
             .filter_map(|it| it.at(&["gomod"])?.as_str()?.split_whitespace().next());
         if modules.any(|it| it == module) {
             continue;

@@ -24,7 +24,7 @@ use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::address::refuse_clear_token;
 use crate::operator::client::Client;
-use crate::operator::files::read_text;
+use crate::operator::files::{failed, read_text};
 use crate::output::{Output, notice};
 use crate::render::text::{clean, shell_quote};
 
@@ -210,13 +210,8 @@ fn write_all(
 fn write(file: &Path, text: &str) -> Result<String, Failure> {
     let directory = file.parent().unwrap_or(file);
     let written = std::fs::create_dir_all(directory).and_then(|()| std::fs::write(file, text));
-    match written {
-        Ok(()) => Ok(file.display().to_string()),
-        Err(error) => Err(Failure::new(
-            Code::Failed,
-            format!("cannot write {}: {error}", file.display()),
-        )),
-    }
+    written.map_err(|error| failed("write", file, &error))?;
+    Ok(file.display().to_string())
 }
 
 fn quoted(path: &Path) -> String {

@@ -106,10 +106,7 @@ fn with_defaults(config: &Value) -> Value {
             .then_some("health_check"),
     );
     let defaults = json!({"service": {"extensions": extensions, "telemetry": {"metrics": {"readers": [reader]}}}});
-    Value::Map(merge::over(
-        patch::over(&Value::Null, &defaults),
-        config.as_map().unwrap_or(&Map::new()),
-    ))
+    patch::with_defaults(config, &defaults)
 }
 
 /// How the chart runs the collector with these values.
@@ -129,13 +126,7 @@ pub(super) fn collector(own: &Value) -> Result<Collector, Failure> {
     let is_mounted = own.at(&["configMap", "create"]) != Some(&Value::Bool(false))
         || !text(own, &["configMap", "existingName"]).is_empty();
     let mut arguments = Vec::from_iter(is_mounted.then(|| "--config=/conf/relay.yaml".to_owned()));
-    arguments.extend(
-        own.at(&["command", "extraArgs"])
-            .and_then(Value::as_list)
-            .into_iter()
-            .flatten()
-            .map(patch::word),
-    );
+    arguments.extend(patch::list(own, &["command", "extraArgs"]).map(patch::word));
     let registry = match text(own, &["global", "imageRegistry"]) {
         "" => String::new(),
         host => format!("{host}/"),

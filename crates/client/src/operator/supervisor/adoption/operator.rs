@@ -95,10 +95,7 @@ fn own_spec(file: &ConfigFile) -> Result<&Value, Failure> {
 }
 
 fn collector(spec: &Value, file: &ConfigFile) -> Result<Collector, Failure> {
-    let command = spec
-        .at(&["command"])
-        .and_then(Value::as_list)
-        .unwrap_or_default();
+    let command = patch::list(spec, &["command"]).as_slice();
     let executable = match command {
         [] => pod::executable_of(text(spec, &["image"])),
         [only] => Some(patch::word(only)),

@@ -4,6 +4,7 @@ use formats::patch;
 use formats::pod_logs::{SINCE_VARIABLE, START_AT_VARIABLE};
 use formats::render::image::base_name;
 use formats::reporting::pod::{Additions, attributes};
+use itertools::Itertools;
 use otelconfig::read::host::PORTS_ATTRIBUTE;
 use otelconfig::read::model::{Config, Kind, type_of};
 use otelconfig::value::{Map, Value};
@@ -221,15 +222,20 @@ fn add_supervisor(pod: &mut Additions, image: &str, resources: &serde_json::Valu
         "command": ["cp", "/usr/local/bin/opampsupervisor", "/supervisor/"],
         "volumeMounts": [mount],
         "resources": resources,
-        "securityContext": {
-            "runAsNonRoot": true,
-            "runAsUser": state::UPSTREAM_USER,
-            "allowPrivilegeEscalation": false,
-            "capabilities": {"drop": ["ALL"]},
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": unprivileged(state::UPSTREAM_USER),
     }));
     pod.mounts.push(mount);
+}
+
+/// The security context of an init container that only copies a file.
+fn unprivileged(user: i64) -> serde_json::Value {
+    json!({
+        "runAsNonRoot": user != 0,
+        "runAsUser": user,
+        "allowPrivilegeEscalation": false,
+        "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"},
+    })
 }
 
 /// Whether the pod can read pod logs, and can keep the time of [`add_first_seen`] for as long as its file positions.
@@ -268,13 +274,7 @@ fn add_first_seen(
         "command": ["cp", "-n", format!("/pod/{FIRST_SEEN}"), directory],
         "volumeMounts": [{"name": FIRST_SEEN, "mountPath": "/pod"}, {"name": volume, "mountPath": directory}],
         "resources": resources,
-        "securityContext": {
-            "runAsNonRoot": user != 0,
-            "runAsUser": user,
-            "allowPrivilegeEscalation": false,
-            "capabilities": {"drop": ["ALL"]},
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": unprivileged(user),
     }));
 
     pod.env.extend([
@@ -335,8 +335,7 @@ fn carry_over(arguments: &[String], supervisor: &mut SupervisorArgs) -> Result<(
     Ok(())
 }
 
-pub(super) fn ports_attribute(ports: impl Iterator<Item = u16>) -> (String, String) {
-    let ports = Vec::from_iter(ports.map(|it| it.to_string()));
+pub(super) fn ports_attribute(mut ports: impl Iterator<Item = u16>) -> (String, String) {
     (PORTS_ATTRIBUTE.to_owned(), ports.join(","))
 }
 

@@ -1,6 +1,7 @@
 //! `--upgrades`: the options of `muster-updater` on an adopted host.
 
 use clap::Args;
+use itertools::Itertools;
 
 #[derive(Args)]
 pub(super) struct UpgradeArgs {
@@ -19,11 +20,10 @@ impl UpgradeArgs {
     /// Empty without `--upgrades`.
     pub fn options(&self) -> String {
         let trust = self.trust.iter().map(|it| format!("--trust={it}"));
-        let key = self
-            .public_key
-            .iter()
-            .map(|it| format!("--public-key={it}"));
-        Vec::from_iter(trust.chain(key)).join(" ")
+        let key = self.public_key.iter();
+        trust
+            .chain(key.map(|it| format!("--public-key={it}")))
+            .join(" ")
     }
 }
 

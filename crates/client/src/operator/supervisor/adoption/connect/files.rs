@@ -1,6 +1,5 @@
 //! The family and the values or patch for one release.
 
-use clap::ValueEnum;
 use fleet::governance::grants::team_term;
 use formats::import;
 use formats::reporting::pod::{CA_FILE, TOKEN_VARIABLE};
@@ -14,6 +13,7 @@ use super::super::state::{Mode, State};
 use super::ConnectArgs;
 use super::release::Release;
 use crate::exit::Failure;
+use crate::format::value_name;
 use crate::render::text::{clean, shell_quote};
 
 /// `NAMESPACE/NAME` of the Helm release or the Operator's resource. No other installation reports it by chance.
@@ -101,12 +101,11 @@ pub(super) fn selector(args: &ConnectArgs, release: &Release) -> Result<String, 
 
 /// With the defaults spelled out, so that another user or a changed release gets the same pods.
 fn repeat_command(args: &ConnectArgs, target: &Target, state: State) -> String {
-    let state = state.to_possible_value().map(|it| it.get_name().to_owned());
     let mut options = vec![
         ("cluster", Some(args.cluster.clone())),
         ("endpoint", Some(args.endpoint.clone())),
         ("name", Some(target.name.clone())),
-        ("state", state),
+        ("state", Some(value_name(state))),
         ("select", args.select.clone()),
         (
             "version",

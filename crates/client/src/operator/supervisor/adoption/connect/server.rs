@@ -1,12 +1,14 @@
 //! What `muster connect` must know of the server before it writes a family.
 
 use formats::import::next_precedence;
+use itertools::Itertools;
 use otelconfig::value::Value;
 use primitives::digest::Digest;
 use proto::api::{self, get_manifest_request::Object};
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Admin, Client, Families, Overlays};
+use crate::operator::client::{Client, Families, Overlays};
+use crate::operator::login;
 
 /// Whether the server has the release's family.
 pub(super) enum Stored {
@@ -81,13 +83,8 @@ fn spread(name: &str) -> i64 {
 
 /// The caller's team, if their role is limited to one.
 pub(super) async fn own_team(client: &Client) -> Result<Option<String>, Failure> {
-    let request = api::GetCallerRequest {};
-    let caller = client
-        .call("identify you", Admin::get_caller, &request)
-        .await?;
-    Ok(<[String; 1]>::try_from(caller.teams)
-        .ok()
-        .map(|[only]| only))
+    let teams = login::caller(client).await?.teams;
+    Ok(teams.into_iter().exactly_one().ok())
 }
 
 /// `None` also if the caller may not list the overlays.
