@@ -1,6 +1,7 @@
 //! The layout of `muster --help`, which groups the commands by task.
 
 use clap::Command;
+use itertools::Itertools;
 
 #[rustfmt::skip]
 const GROUPS: [(&str, &[&str]); 8] = [
@@ -24,8 +25,8 @@ pub fn grouped(root: Command) -> Command {
     let mut commands = format!("{header}Commands:{header:#}\n");
     for (task, names) in GROUPS {
         let exists = |name: &&str| root.find_subcommand(name).is_some();
-        let names: Vec<&str> = names.iter().copied().filter(exists).collect();
-        commands += &format!("  {task:<10}{}\n", names.join(", "));
+        let names = names.iter().copied().filter(exists).join(", ");
+        commands += &format!("  {task:<10}{names}\n");
     }
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{commands}\n{OPTIONS}{{after-help}}"

@@ -6,6 +6,7 @@ use anyhow::Context;
 use clap::{Arg, Command};
 use client::exit::Failure;
 use client::output::{Format, Output};
+use itertools::Itertools;
 
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  muster manual --man-dir ~/.local/share/man/man1")]
@@ -57,7 +58,7 @@ fn describe(command: &Command, path: &str, blocks: &mut Vec<String>) {
             .map(ToString::to_string),
     );
     blocks.push(code(command.clone().render_usage()));
-    let aliases = Vec::from_iter(command.get_all_aliases()).join("`, `");
+    let aliases = command.get_all_aliases().join("`, `");
     blocks.extend((!aliases.is_empty()).then(|| format!("Alias: `{aliases}`")));
 
     let links = command.get_subcommands().map(|subcommand| {
@@ -135,10 +136,10 @@ fn argument(arg: &Arg) -> (String, String) {
 
 fn table(title: &str, rows: impl Iterator<Item = (String, String)>) -> Option<String> {
     let cell = |text: String| text.replace('|', "\\|").replace('\n', " ");
-    let rows: Vec<_> = rows
+    let rows = rows
         .map(|(name, text)| format!("| {} | {} |", cell(name), cell(text)))
-        .collect();
-    (!rows.is_empty()).then(|| format!("| {title} | Description |\n|---|---|\n{}", rows.join("\n")))
+        .join("\n");
+    (!rows.is_empty()).then(|| format!("| {title} | Description |\n|---|---|\n{rows}"))
 }
 
 fn code(text: impl std::fmt::Display) -> String {

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use opentelemetry::metrics::Meter;
+use opentelemetry::metrics::{AsyncInstrument, Meter};
 use opentelemetry::{KeyValue, global};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
@@ -71,11 +71,7 @@ fn gauge(meter: &Meter, name: &str, scrape: &Arc<Scrape>) {
     let (scrape, wanted) = (scrape.clone(), name.to_owned());
     meter
         .f64_observable_gauge(name.to_owned())
-        .with_callback(move |observer| {
-            for sample in scrape.look().iter().filter(|sample| sample.name == wanted) {
-                observer.observe(sample.value, &sample.labels);
-            }
-        })
+        .with_callback(move |observer| scrape.observe(&wanted, observer))
         .build();
 }
 
@@ -83,15 +79,17 @@ fn counter(meter: &Meter, name: &str, scrape: &Arc<Scrape>) {
     let (scrape, wanted) = (scrape.clone(), name.to_owned());
     meter
         .f64_observable_counter(name.to_owned())
-        .with_callback(move |observer| {
-            for sample in scrape.look().iter().filter(|sample| sample.name == wanted) {
-                observer.observe(sample.value, &sample.labels);
-            }
-        })
+        .with_callback(move |observer| scrape.observe(&wanted, observer))
         .build();
 }
 
 impl Scrape {
+    fn observe(&self, name: &str, observer: &dyn AsyncInstrument<f64>) {
+        for sample in self.look().iter().filter(|sample| sample.name == name) {
+            observer.observe(sample.value, &sample.labels);
+        }
+    }
+
     fn look(&self) -> Arc<Vec<Sample>> {
         let mut last = self.last.lock();
         if let Some((at, samples)) = &*last

@@ -10,6 +10,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context;
+use itertools::Itertools;
 use serde::Serialize;
 use tls::{Authority, Name};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -254,11 +255,9 @@ impl Addresses {
 
     fn programs(&self, args: &LocalClusterArgs) -> anyhow::Result<Vec<Program>> {
         let dir = &args.data_dir;
-        let nodes: Vec<String> = self.nodes.iter().map(ToString::to_string).collect();
-        let founders: Vec<String> = (1..)
-            .zip(&nodes)
-            .map(|(id, address)| format!("{id}={address}"))
-            .collect();
+        let nodes = self.nodes.iter().join(",");
+        let founders = (1..).zip(&self.nodes);
+        let founders = founders.map(|(id, at)| format!("{id}={at}")).join(",");
         let authority = args
             .certificates
             .then(|| Certificates::make(dir))
@@ -272,7 +271,7 @@ impl Addresses {
                 format!("--id={id}"),
             ];
             words.push(format!("--listen={address}"));
-            words.push(format!("--founders={}", founders.join(",")));
+            words.push(format!("--founders={founders}"));
             words.push(format!("--data-dir={}", dir.join(&name).display()));
             let ready = authority.is_none().then_some(*address);
             if let Some(authority) = &authority {
@@ -284,7 +283,7 @@ impl Addresses {
         }
         for (n, (opamp, api)) in (1..).zip(&self.gateways) {
             let mut words = vec!["gateway".to_owned(), format!("--cluster={CLUSTER}")];
-            words.push(format!("--nodes={}", nodes.join(",")));
+            words.push(format!("--nodes={nodes}"));
             words.push(format!("--opamp-listen={opamp}"));
             words.push(format!("--api-listen={api}"));
             if let Some(authority) = &authority {

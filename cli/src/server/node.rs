@@ -234,6 +234,12 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
 }
 
 impl NodeArgs {
+    /// The address that this node gives its peers when it joins.
+    fn advertised(&self) -> String {
+        let given = self.advertise.clone();
+        given.unwrap_or_else(|| self.listen.to_string())
+    }
+
     /// What is wrong with the options, said before anything is made on disk.
     fn check(&self) -> anyhow::Result<()> {
         let founders: BTreeMap<u64, &String> =
@@ -260,12 +266,8 @@ impl NodeArgs {
             "{} is not a loopback address, and without certificates anyone who can connect has full access: pass --peer-cert, --peer-key and --peer-ca (`muster certs` creates them), listen on 127.0.0.1, or pass --insecure-public if this network is trusted",
             self.listen
         );
-        let joins_as = (!self.join.is_empty()).then(|| {
-            self.advertise
-                .clone()
-                .unwrap_or_else(|| self.listen.to_string())
-        });
-        if let Some(address) = joins_as {
+        if !self.join.is_empty() {
+            let address = self.advertised();
             anyhow::ensure!(
                 !address
                     .parse::<SocketAddr>()
@@ -301,10 +303,7 @@ impl NodeArgs {
             .iter()
             .map(|(id, address)| (NodeId(*id), address.clone()))
             .collect();
-        let own = self
-            .advertise
-            .clone()
-            .unwrap_or_else(|| self.listen.to_string());
+        let own = self.advertised();
         let placement = self.placement.placement();
         let identity = match (self.id, Identity::read(dir)?) {
             (Some(node), _) => {
@@ -494,10 +493,8 @@ impl Operators {
             return not_leader();
         }
         let services = self.services.get_or_init(|| operators(node)).clone();
-        match services.oneshot(name_actor(node, request)).await {
-            Ok(answer) => answer,
-            Err(never) => match never {},
-        }
+        let Ok(answer) = services.oneshot(name_actor(node, request)).await;
+        answer
     }
 }
 

@@ -35,8 +35,6 @@ impl Probes {
         };
         let listener = Listener {
             address,
-            tls: None,
-            client_ca: None,
             insecure_public: true,
             ..Listener::loopback(0)
         };

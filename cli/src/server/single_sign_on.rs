@@ -75,6 +75,10 @@ impl<A> WithSso<A> {
     }
 }
 
+fn granted(identity: sso::Identity) -> Operator {
+    Operator::granted(identity.name, identity.grants.to_string())
+}
+
 impl<A: Access> Access for WithSso<A> {
     fn agent(&self, bearer: Option<&str>) -> Result<String, Denied> {
         self.tokens.agent(bearer)
@@ -84,20 +88,13 @@ impl<A: Access> Access for WithSso<A> {
         let Some((verifier, jwt)) = self.jwt(bearer) else {
             return self.tokens.operator(bearer);
         };
-        let identity = verifier.verify(jwt).map_err(|_| Denied)?;
-        Ok(Operator::granted(
-            identity.name,
-            identity.grants.to_string(),
-        ))
+        verifier.verify(jwt).map(granted).map_err(|_| Denied)
     }
 
     async fn reconsider(&self, bearer: Option<&str>) -> Option<Result<Operator, Status>> {
         let (verifier, jwt) = self.jwt(bearer)?;
         Some(match verifier.verify_fetching(jwt).await {
-            Ok(identity) => Ok(Operator::granted(
-                identity.name,
-                identity.grants.to_string(),
-            )),
+            Ok(identity) => Ok(granted(identity)),
             Err(why @ Refusal::Unavailable(_)) => Err(Status::unavailable(why.to_string())),
             Err(why) => Err(Status::unauthenticated(why.to_string())),
         })
