@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::Body;
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::{Frame, Incoming, SizeHint};
@@ -188,10 +189,8 @@ impl<A: Access> Api<A> {
                 Ok::<_, std::convert::Infallible>(api.admitted(peer, is_trusted, request).await)
             }
         });
-        match self.cors.layer(inner).oneshot(request).await {
-            Ok(answer) => answer,
-            Err(never) => match never {},
-        }
+        let Ok(answer) = self.cors.layer(inner).oneshot(request).await;
+        answer
     }
 
     async fn admitted(
@@ -276,10 +275,8 @@ impl<A: Access> Api<A> {
         if is_json {
             return Box::pin(json::call(inner, request)).await;
         }
-        match GrpcWebLayer::new().layer(inner).oneshot(request).await {
-            Ok(answer) => answer.map(Body::new),
-            Err(never) => match never {},
-        }
+        let Ok(answer) = GrpcWebLayer::new().layer(inner).oneshot(request).await;
+        answer.map(Body::new)
     }
 
     fn large_headers(&self, headers: &HeaderMap, is_json: bool) -> Option<Response<Body>> {
@@ -431,13 +428,8 @@ fn sanitised(user: &str) -> String {
 }
 
 fn plain(status: StatusCode, body: impl Into<Body>) -> Response<Body> {
-    let mut answer = Response::new(body.into());
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("text/plain; charset=utf-8"),
-    );
-    answer
+    let kind = HeaderValue::from_static("text/plain; charset=utf-8");
+    (status, [(header::CONTENT_TYPE, kind)], body.into()).into_response()
 }
 
 #[cfg(test)]

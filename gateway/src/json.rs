@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use axum::body::Body;
+use axum::response::IntoResponse;
 use bytes::{Buf, BufMut, Bytes};
 use futures::StreamExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -247,15 +248,11 @@ fn response(
     content_type: &'static str,
     body: impl Into<Body>,
 ) -> Response<Body> {
-    let mut response = Response::new(body.into());
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(
-        header::X_CONTENT_TYPE_OPTIONS,
-        HeaderValue::from_static("nosniff"),
-    );
-    response
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    (status, headers, body.into()).into_response()
 }
 
 /// Passes encoded messages through.

@@ -170,7 +170,10 @@ impl Operator {
 }
 
 /// What an operator may do; each includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::EnumString, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "lowercase")]
 pub enum Role {
     /// Reads.
     Viewer,
@@ -190,21 +193,11 @@ pub struct Denied;
 impl Role {
     /// As tokens and calls name it.
     pub fn name(self) -> &'static str {
-        match self {
-            Role::Viewer => "viewer",
-            Role::Editor => "editor",
-            Role::Approver => "approver",
-            Role::Admin => "admin",
-        }
+        self.into()
     }
 
     /// The role of this name; an unknown one may only read.
     pub fn named(name: &str) -> Role {
-        match name {
-            "admin" => Role::Admin,
-            "approver" => Role::Approver,
-            "editor" => Role::Editor,
-            _ => Role::Viewer,
-        }
+        name.parse().unwrap_or(Role::Viewer)
     }
 }

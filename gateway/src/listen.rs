@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::protocols::Handler;
+use self::protocols::{BoxError, Handler};
 use crate::accept::Acceptor;
 use crate::config::{Listener, StartError};
 use crate::forwarded::TrustedProxies;
@@ -125,8 +125,7 @@ impl Socket {
     where
         H: Fn(Arc<Connection>, Request<Incoming>) -> F + Clone + Send + Sync + 'static,
         F: Future<Output = Response<B>> + Send + 'static,
-        B: Body<Data = Bytes> + Send + 'static,
-        B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+        B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
         let Socket {
             mut listener,
@@ -337,8 +336,7 @@ async fn run<H, F, B>(
 ) where
     H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let shared = connection.shared.clone();
     let (limits, kill) = (&shared.limits, &shared.kill);
@@ -347,7 +345,7 @@ async fn run<H, F, B>(
         false => &shared.drain,
     };
     let transport = match tls {
-        None => Transport::Plain(stream),
+        None => Transport::Left(stream),
         Some(tls) => {
             // Boxed, so that its state takes no memory while the connection is open.
             let accept = Box::pin(tls.acceptor().accept_with(stream, |session| {
@@ -355,7 +353,7 @@ async fn run<H, F, B>(
             }));
             let handshake = tokio::time::timeout(limits.handshake_timeout, accept);
             match kill.run_until_cancelled(handshake).await {
-                Some(Ok(Ok(stream))) => Transport::Tls(Box::new(stream)),
+                Some(Ok(Ok(stream))) => Transport::Right(Box::new(stream)),
                 _ => return,
             }
         }

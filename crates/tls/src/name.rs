@@ -1,15 +1,16 @@
 //! What a certificate of a cluster says of its holder.
 
-use std::fmt;
-
 /// Who holds a certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Name {
     /// The node of this number.
+    #[display("node-{_0}")]
     Node(u64),
     /// Some node: each one's certificate says this, too.
+    #[display("node")]
     AnyNode,
     /// A gateway.
+    #[display("gateway")]
     Gateway,
 }
 
@@ -33,16 +34,6 @@ impl Name {
     /// As it stands in a certificate.
     pub fn dns(self, cluster: &str) -> String {
         format!("{self}.{cluster}.muster")
-    }
-}
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Name::Node(id) => write!(f, "node-{id}"),
-            Name::AnyNode => write!(f, "node"),
-            Name::Gateway => write!(f, "gateway"),
-        }
     }
 }
 

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use futures::StreamExt;
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Version};
+use http::{HeaderMap, HeaderValue, Request, Response, Version};
 use hyper::body::Frame;
 use proto::edge::{
     ACTOR_HEADER, ANSWERED_BY_ALL, BY_NODE_HEADER, FOR_NODE_HEADER, GRANTS_HEADER,
@@ -127,14 +127,9 @@ async fn ask(
 
 /// Whether the call failed before it was sent.
 pub fn is_unreached(error: &tonic::transport::Error) -> bool {
-    let mut cause: Option<&dyn std::error::Error> = Some(error);
-    while let Some(error) = cause {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
+    let mut causes =
+        std::iter::successors(Some(error as &dyn std::error::Error), |it| (*it).source());
+    causes.any(|it| it.is::<tonic::ConnectError>())
 }
 
 /// Forwards a call over the channel, streaming in both directions.
@@ -171,12 +166,8 @@ fn to_its_end(body: tonic::body::Body, channel: Channel) -> Body {
 
 /// Replaces any identity headers from the caller with the identity that this gateway has verified.
 fn name(headers: &mut HeaderMap, operator: Option<&Operator>) -> Result<(), Status> {
-    let (actor, role) = (
-        HeaderName::from_static(ACTOR_HEADER),
-        HeaderName::from_static(ROLE_HEADER),
-    );
-    headers.remove(&actor);
-    headers.remove(&role);
+    headers.remove(ACTOR_HEADER);
+    headers.remove(ROLE_HEADER);
     headers.remove(GRANTS_HEADER);
     headers.remove(FOR_NODE_HEADER);
     headers.remove(BY_NODE_HEADER);
@@ -186,11 +177,11 @@ fn name(headers: &mut HeaderMap, operator: Option<&Operator>) -> Result<(), Stat
             HeaderValue::from_str(text)
                 .map_err(|_| Status::invalid_argument("the token's name cannot be sent"))
         };
-        headers.insert(actor, value(&operator.name)?);
+        headers.insert(ACTOR_HEADER, value(&operator.name)?);
         // An older node refuses a call without a role, and so never mistakes a team's role for the fleet's.
         match &operator.grants {
             Some(grants) => headers.insert(GRANTS_HEADER, value(grants)?),
-            None => headers.insert(role, HeaderValue::from_static(operator.role.name())),
+            None => headers.insert(ROLE_HEADER, HeaderValue::from_static(operator.role.name())),
         };
     }
     Ok(())

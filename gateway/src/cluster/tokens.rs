@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto::credential::{Credential, is_credential};
 use proto::edge;
 use proto::token::secret_hash;
+use tls::expiry::now_ms;
 
 use super::Cluster;
 use crate::link::{Access, Denied, Operator};
@@ -148,14 +148,6 @@ impl Access for Tokens {
     fn is_known(&self) -> bool {
         self.cluster.tokens.load().is_told
     }
-}
-
-/// Tokens expire by the wall clock.
-fn now_ms() -> u64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

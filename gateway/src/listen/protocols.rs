@@ -31,7 +31,7 @@ const PARK_AFTER: Duration = Duration::from_secs(1);
 /// The least that hyper accepts.
 const BUFFER_BYTES_MIN: usize = 8192;
 
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Passes one connection's requests to `handle`.
 pub struct Handler<H> {
@@ -56,17 +56,15 @@ where
 }
 
 /// Serves until the connection is closed or upgraded. Once `ending` completes, only current requests are finished.
-pub async fn serve<H, F, B, E>(
+pub async fn serve<H, F, B>(
     mut stream: Watched,
     mut handler: Handler<H>,
-    mut ending: Pin<&mut E>,
+    mut ending: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<(), BoxError>
 where
     H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<BoxError>,
-    E: Future<Output = ()>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let shared = handler.connection.shared.clone();
     let mut is_first = true;
@@ -93,17 +91,15 @@ where
 }
 
 /// Serves HTTP/1 or HTTP/2.
-async fn until_closed<H, F, B, E>(
+async fn until_closed<H, F, B>(
     stream: Watched,
     handler: Handler<H>,
-    ending: Pin<&mut E>,
+    ending: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<(), BoxError>
 where
     H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<BoxError>,
-    E: Future<Output = ()>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let shared = handler.connection.shared.clone();
     let builder = http_builder(&shared.limits);
@@ -122,17 +118,15 @@ where
 }
 
 /// Serves HTTP/1. Returns the stream and the handler once the connection is idle, or `None` if it has ended.
-async fn until_idle<H, F, B, E>(
+async fn until_idle<H, F, B>(
     stream: Watched,
     handler: Handler<H>,
-    ending: Pin<&mut E>,
+    ending: Pin<&mut impl Future<Output = ()>>,
 ) -> hyper::Result<Option<(Watched, Handler<H>)>>
 where
     H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<BoxError>,
-    E: Future<Output = ()>,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let connection = handler.connection.clone();
     let shared = connection.shared();
@@ -209,7 +203,7 @@ mod tests {
         let connection = Connection::admit(&shared, peer, shared.place().await);
         let limit = Duration::from_secs(10);
         let stream = Watched::new(
-            Transport::Plain(stream),
+            Transport::Left(stream),
             connection.watch.clone(),
             limit,
             limit,

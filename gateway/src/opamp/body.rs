@@ -10,7 +10,7 @@ use tokio::time::timeout_at;
 
 use crate::budget::{Budget, Share};
 use crate::limits::Limits;
-use crate::opamp::inflate::{self, InflateError};
+use crate::opamp::inflate;
 use crate::opamp::negotiate::Encoding;
 use crate::opamp::pace::Pace;
 
@@ -25,6 +25,7 @@ const INFLATE_ASIDE_BYTES: usize = 64 * 1024;
 /// Why there is no message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyError {
+    /// Over `receive_bytes`, or a gzip bomb.
     TooLarge,
     /// The budget is spent.
     Budget,
@@ -33,6 +34,7 @@ pub enum BodyError {
     /// The connection broke.
     Broken,
     UnknownEncoding,
+    /// Not gzip, cut off, or followed by something.
     NotGzip,
 }
 
@@ -60,7 +62,6 @@ pub async fn receive(
     tokio::task::spawn_blocking(aside)
         .await
         .map_err(|_| BodyError::Broken)?
-        .map_err(BodyError::from)
 }
 
 async fn read(
@@ -172,13 +173,3 @@ pub async fn drain(body: &mut Incoming) -> bool {
 }
 
 // === impl BodyError ===
-
-impl From<InflateError> for BodyError {
-    fn from(error: InflateError) -> Self {
-        match error {
-            InflateError::TooLarge => BodyError::TooLarge,
-            InflateError::Budget => BodyError::Budget,
-            InflateError::Malformed => BodyError::NotGzip,
-        }
-    }
-}

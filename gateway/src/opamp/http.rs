@@ -67,14 +67,11 @@ async fn route<L: Link, A: Access>(
     request: &mut Request<Incoming>,
 ) -> Answer {
     if connection.refused {
-        let mut answer = match connection.late {
+        let answer = match connection.late {
             true => draining(),
             false => overloaded(),
         };
-        answer
-            .headers_mut()
-            .insert(header::CONNECTION, HeaderValue::from_static("close"));
-        return answer;
+        return with_header(answer, header::CONNECTION, "close");
     }
     if !edge.guard.allows(request.uri(), request.headers()) {
         edge.exchange.metrics.refused.foreign.inc();
@@ -105,11 +102,8 @@ async fn route<L: Link, A: Access>(
         return ws::upgrade(edge, connection.clone(), token, request, busy);
     }
     if request.method() != Method::POST {
-        let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "use POST\n");
-        answer
-            .headers_mut()
-            .insert(header::ALLOW, HeaderValue::from_static("POST"));
-        return answer;
+        let answer = text(StatusCode::METHOD_NOT_ALLOWED, "use POST\n");
+        return with_header(answer, header::ALLOW, "POST");
     }
     let mut answer = post(edge, connection, token, request).await;
     if !connection.keep(&edge.polling_connections) {
@@ -249,15 +243,11 @@ fn refuse_body<L, A>(edge: &Edge<L, A>, error: BodyError) -> Answer {
         }
         BodyError::UnknownEncoding => {
             refused.encoding.inc();
-            let mut answer = text(
+            let answer = text(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 "supported content encodings are gzip and identity\n",
             );
-            answer.headers_mut().insert(
-                header::ACCEPT_ENCODING,
-                HeaderValue::from_static("gzip, identity"),
-            );
-            answer
+            with_header(answer, header::ACCEPT_ENCODING, "gzip, identity")
         }
         BodyError::NotGzip => {
             refused.malformed.inc();
@@ -277,12 +267,8 @@ fn protobuf(body: Bytes) -> Answer {
 }
 
 fn unauthorised(why: &str) -> Answer {
-    let mut answer = text(StatusCode::UNAUTHORIZED, format!("{why}\n"));
-    answer.headers_mut().insert(
-        header::WWW_AUTHENTICATE,
-        HeaderValue::from_static("Bearer realm=\"muster\""),
-    );
-    answer
+    let answer = text(StatusCode::UNAUTHORIZED, format!("{why}\n"));
+    with_header(answer, header::WWW_AUTHENTICATE, "Bearer realm=\"muster\"")
 }
 
 /// Too much to do: 503 and a pause that spreads those who come back.
@@ -309,9 +295,11 @@ fn unavailable(retry_after: Duration) -> Answer {
 pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
     let mut answer = Response::new(Full::new(body.into()));
     *answer.status_mut() = status;
-    answer.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("text/plain; charset=utf-8"),
-    );
+    with_header(answer, header::CONTENT_TYPE, "text/plain; charset=utf-8")
+}
+
+pub fn with_header(mut answer: Answer, name: header::HeaderName, value: &'static str) -> Answer {
+    let value = HeaderValue::from_static(value);
+    answer.headers_mut().insert(name, value);
     answer
 }

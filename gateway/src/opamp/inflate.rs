@@ -7,6 +7,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use zlib_rs::{Inflate, InflateFlush, Status};
 
+use super::body::BodyError;
 use crate::budget::Share;
 use crate::limits::Limits;
 
@@ -18,26 +19,8 @@ const SLACK: usize = 512;
 /// zlib's notation for a gzip header and the largest window.
 const GZIP_WINDOW_BITS: u8 = 16 + 15;
 
-/// Why a body was not inflated.
-#[derive(Clone, Copy, Debug, thiserror::Error, PartialEq, Eq)]
-pub enum InflateError {
-    /// Over `receive_bytes`, or a bomb.
-    #[error("the inflated message is too large")]
-    TooLarge,
-    /// The global budget is spent.
-    #[error("no memory for the message at the moment")]
-    Budget,
-    /// Not gzip, cut off, or followed by something.
-    #[error("the body is not one whole gzip member")]
-    Malformed,
-}
-
 /// Inflates one gzip member. What comes out is taken from the budget while it grows.
-pub fn inflate(
-    compressed: &[u8],
-    limits: &Limits,
-    share: &mut Share,
-) -> Result<Bytes, InflateError> {
+pub fn inflate(compressed: &[u8], limits: &Limits, share: &mut Share) -> Result<Bytes, BodyError> {
     let mut decoder = Inflate::new(true, GZIP_WINDOW_BITS);
     let mut inflated = Vec::new();
     // The trailer states the size. Until the decoder has verified it, it only sizes the first step.
@@ -51,22 +34,22 @@ pub fn inflate(
         let rest = &compressed[decoder.total_in() as usize..];
         let status = decoder
             .decompress(rest, &mut inflated[before..], InflateFlush::NoFlush)
-            .map_err(|_| InflateError::Malformed)?;
+            .map_err(|_| BodyError::NotGzip)?;
         let size = decoder.total_out() as usize;
         inflated.truncate(size);
         let bomb = size > RATIO_FROM_BYTES && size / limits.inflate_ratio.max(1) > compressed.len();
         if size > limits.receive_bytes || bomb {
-            return Err(InflateError::TooLarge);
+            return Err(BodyError::TooLarge);
         }
         if !share.grow(size - before) {
-            return Err(InflateError::Budget);
+            return Err(BodyError::Budget);
         }
         match status {
             Status::StreamEnd if decoder.total_in() == compressed.len() as u64 => {
                 return Ok(inflated.into());
             }
             Status::Ok | Status::BufError if size == before + step => step = CHUNK,
-            _ => return Err(InflateError::Malformed),
+            _ => return Err(BodyError::NotGzip),
         }
     }
 }
@@ -83,7 +66,7 @@ mod tests {
     use super::*;
     use crate::budget::Budget;
 
-    fn inflated(compressed: &[u8]) -> Result<Bytes, InflateError> {
+    fn inflated(compressed: &[u8]) -> Result<Bytes, BodyError> {
         let limits = Limits {
             receive_bytes: 8 << 20,
             ..Limits::default()
@@ -105,7 +88,7 @@ mod tests {
         let two = [&one[..], &one[..]].concat();
         let tail = [&one[..], b"x"].concat();
         for bytes in [&two[..], &tail[..], &one[..one.len() - 1], b"plain", b""] {
-            assert_eq!(inflated(bytes), Err(InflateError::Malformed));
+            assert_eq!(inflated(bytes), Err(BodyError::NotGzip));
         }
     }
 
@@ -124,7 +107,7 @@ mod tests {
             for bits in [0x20, 0xff] {
                 let mut bytes = whole.to_vec();
                 bytes[at] ^= bits;
-                assert_eq!(inflated(&bytes), Err(InflateError::Malformed));
+                assert_eq!(inflated(&bytes), Err(BodyError::NotGzip));
             }
         }
     }
@@ -133,7 +116,7 @@ mod tests {
     fn a_bomb_is_refused_by_ratio_and_by_size() {
         assert_eq!(
             inflated(&deflate(&vec![0; 4 << 20]).unwrap()),
-            Err(InflateError::TooLarge)
+            Err(BodyError::TooLarge)
         );
         let mut state = 1u64;
         let noise: Vec<u8> = std::iter::repeat_with(|| {
@@ -146,7 +129,7 @@ mod tests {
         .collect();
         assert_eq!(
             inflated(&deflate(&noise).unwrap()),
-            Err(InflateError::TooLarge)
+            Err(BodyError::TooLarge)
         );
     }
 }

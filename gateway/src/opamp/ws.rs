@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use crate::budget::{Budget, Share};
 use crate::link::{Access, Link};
 use crate::listen::{Connection, Shared};
-use crate::opamp::http::{Answer, overloaded, text};
+use crate::opamp::http::{Answer, overloaded, text, with_header};
 use crate::opamp::meter::Metered;
 use crate::opamp::reply::Reply;
 use crate::opamp::socket::Socket;
@@ -94,16 +94,12 @@ fn handshake(request: &Request<Incoming>) -> Result<Bytes, Box<Answer>> {
     let wanted = negotiate::has_token(headers, header::CONNECTION, "upgrade")
         && negotiate::has_token(headers, header::UPGRADE, "websocket");
     if !wanted || request.version() != Version::HTTP_11 {
-        let mut answer = text(
+        let answer = text(
             StatusCode::UPGRADE_REQUIRED,
             "this is an OpAMP endpoint: POST application/x-protobuf, or upgrade to websocket\n",
         );
-        answer
-            .headers_mut()
-            .insert(header::UPGRADE, HeaderValue::from_static("websocket"));
-        answer
-            .headers_mut()
-            .insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
+        let answer = with_header(answer, header::UPGRADE, "websocket");
+        let answer = with_header(answer, header::CONNECTION, "upgrade");
         return Err(Box::new(answer));
     }
     if request.method() != Method::GET {
@@ -113,14 +109,11 @@ fn handshake(request: &Request<Incoming>) -> Result<Bytes, Box<Answer>> {
         )));
     }
     if !is_version_13(headers) {
-        let mut answer = text(
+        let answer = text(
             StatusCode::UPGRADE_REQUIRED,
             "only WebSocket version 13 is supported\n",
         );
-        answer.headers_mut().insert(
-            header::SEC_WEBSOCKET_VERSION,
-            HeaderValue::from_static("13"),
-        );
+        let answer = with_header(answer, header::SEC_WEBSOCKET_VERSION, "13");
         return Err(Box::new(answer));
     }
     match headers.get(header::SEC_WEBSOCKET_KEY) {

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
@@ -34,7 +34,7 @@ use crate::link::{Access, Link};
 use crate::listen::Connection;
 use crate::metrics::Exports;
 use crate::opamp::body::{self, BodyError};
-use crate::opamp::http::Answer;
+use crate::opamp::http::{Answer, with_header};
 use crate::opamp::wire::WireError;
 use crate::opamp::{Edge, inflate, negotiate};
 
@@ -303,21 +303,16 @@ async fn export<'a, L: Link, A: Access>(
         return (&counts.unauthorised, answer);
     }
     if request.method() != Method::POST {
-        let (outcome, mut answer) = malformed(StatusCode::METHOD_NOT_ALLOWED, "use POST");
-        let allowed = HeaderValue::from_static("POST");
-        answer.headers_mut().insert(header::ALLOW, allowed);
-        return (outcome, answer);
+        let (outcome, answer) = malformed(StatusCode::METHOD_NOT_ALLOWED, "use POST");
+        return (outcome, with_header(answer, header::ALLOW, "POST"));
     }
     let Ok(token) = edge.token(connection, request.headers()) else {
         if !edge.access.is_known() {
             return shed();
         }
         let message = edge.deny(connection, request.headers());
-        let mut answer = error(StatusCode::UNAUTHORIZED, Code::Unauthenticated, message);
-        let challenge = HeaderValue::from_static("Bearer realm=\"muster\"");
-        answer
-            .headers_mut()
-            .insert(header::WWW_AUTHENTICATE, challenge);
+        let answer = error(StatusCode::UNAUTHORIZED, Code::Unauthenticated, message);
+        let answer = with_header(answer, header::WWW_AUTHENTICATE, "Bearer realm=\"muster\"");
         return (&counts.unauthorised, answer);
     };
     if !negotiate::is_protobuf(request.headers()) {
@@ -406,7 +401,5 @@ fn error(status: StatusCode, code: Code, message: &str) -> Answer {
 fn protobuf(status: StatusCode, body: Vec<u8>) -> Answer {
     let mut answer = Response::new(Full::new(body.into()));
     *answer.status_mut() = status;
-    let protobuf = HeaderValue::from_static(negotiate::PROTOBUF);
-    answer.headers_mut().insert(header::CONTENT_TYPE, protobuf);
-    answer
+    with_header(answer, header::CONTENT_TYPE, negotiate::PROTOBUF)
 }

@@ -3,11 +3,13 @@
 use std::fmt;
 
 /// A replication group. Also the first four bytes, big endian, of every key the group owns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("g{_0}")]
 pub struct GroupId(pub u32);
 
 /// A node, which is one disk with its votes and log. A wiped node gets a new ID.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("n{_0}")]
 pub struct NodeId(pub u64);
 
 /// A data directory. The ID is random, and is stored with the data.
@@ -15,18 +17,6 @@ pub struct NodeId(pub u64);
 /// A node whose store ID has changed has lost its votes, and must rejoin under a new node ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreId(pub [u8; 16]);
-
-impl fmt::Display for GroupId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "g{}", self.0)
-    }
-}
-
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
-    }
-}
 
 impl fmt::Display for StoreId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -11,6 +11,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::WaitError;
 use openraft::{Config, EmptyNode, Raft, SnapshotPolicy};
 use tokio::sync::{mpsc, watch};
+use tokio::task::AbortHandle;
 
 use super::{Counters, Group, Leadership, Parts, Running, current, gather};
 use crate::log::{self, Log, LogStore};
@@ -78,28 +79,17 @@ async fn run<M: StateMachine>(
     let (said, leadership) = watch::channel(Leadership::of(&current(&raft)));
     // Who proposes waits for its answer, so that what is queued is as much as there are proposers.
     let (proposals, gathered) = mpsc::unbounded_channel();
+    let snapshots = trigger(
+        raft.clone(),
+        config.clone(),
+        Arc::clone(&parts.backlog),
+        shelf.clone(),
+        Arc::clone(&store.snapshot_turn),
+    );
     let tasks = vec![
-        tokio::spawn(supervise::task(
-            "raft-proposals",
-            gather::run(raft.clone(), gathered),
-        ))
-        .abort_handle(),
-        tokio::spawn(supervise::task(
-            "raft-leadership",
-            follow(raft.clone(), said),
-        ))
-        .abort_handle(),
-        tokio::spawn(supervise::task(
-            "raft-snapshots",
-            trigger(
-                raft.clone(),
-                config.clone(),
-                Arc::clone(&parts.backlog),
-                shelf.clone(),
-                Arc::clone(&store.snapshot_turn),
-            ),
-        ))
-        .abort_handle(),
+        spawn("raft-proposals", gather::run(raft.clone(), gathered)),
+        spawn("raft-leadership", follow(raft.clone(), said)),
+        spawn("raft-snapshots", snapshots),
     ];
     let running = Running {
         raft,
@@ -132,6 +122,10 @@ async fn run<M: StateMachine>(
         return Err(error);
     }
     Ok(started)
+}
+
+fn spawn(name: &'static str, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+    tokio::spawn(supervise::task(name, task)).abort_handle()
 }
 
 /// Everything that blocks.
