@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::uid::Uid;
+use strum::VariantArray;
 
 use crate::collector::{Composer, Health};
 use crate::identity::Identity;
@@ -227,9 +228,7 @@ impl SimAgent {
             Order::Disconnect(length) => self.disconnect(length, out),
             Order::Restart => {
                 self.client = Client::new(self.identity.seed, self.options.interval);
-                Timer::ALL
-                    .into_iter()
-                    .for_each(|timer| out.push(Effect::CancelTimer(timer)));
+                out.extend(Timer::VARIANTS.iter().copied().map(Effect::CancelTimer));
                 out.push(Effect::Reconnect(None));
                 self.start(now, out);
                 return;

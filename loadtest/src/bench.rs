@@ -17,10 +17,11 @@ pub use idle::idle;
 pub use metrics::metrics;
 pub use register::register;
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
+use tokio::net::TcpStream;
 
 use crate::pod::Pods;
 use crate::transport::Endpoint;
@@ -113,7 +114,7 @@ where
     F: Future<Output = Result<Tally, Error>> + Send + 'static,
 {
     let clocks = cpu::Clocks::start(plan.cpu_of);
-    let (start, start_time) = (Instant::now(), SystemTime::now());
+    let (start, start_time) = (Instant::now(), crate::telemetry::unix_time());
     let end = start + plan.duration;
     let lanes = lanes.into_iter().map(|lane| tokio::spawn(run(lane, end)));
     let lanes: Vec<_> = lanes.collect();
@@ -126,14 +127,30 @@ where
     Ok(total.outcome(plan, start_time, start.elapsed().as_secs_f64(), &clocks))
 }
 
+// === impl Plan ===
+
+impl Plan {
+    async fn connect(&self) -> Result<TcpStream, Error> {
+        if self.endpoint.tls {
+            return Err(Error::Tls);
+        }
+        let address = (self.endpoint.host.as_str(), self.endpoint.port);
+        let failed = |source| Error::Connect {
+            authority: self.endpoint.authority(),
+            source,
+        };
+        let stream = TcpStream::connect(address).await.map_err(failed)?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    }
+}
+
 // === impl Tally ===
 
 impl Tally {
     fn new() -> Self {
-        let latency =
-            Histogram::new_with_bounds(1, 600_000_000, 3).expect("the bounds and digits are legal");
         Tally {
-            latency,
+            latency: crate::stats::histogram(),
             non_200: 0,
             full_state_requests: 0,
         }
@@ -145,21 +162,12 @@ impl Tally {
         self.full_state_requests += other.full_state_requests;
     }
 
-    fn outcome(
-        &self,
-        plan: &Plan,
-        start: SystemTime,
-        seconds: f64,
-        clocks: &cpu::Clocks,
-    ) -> Outcome {
+    fn outcome(&self, plan: &Plan, start: Duration, seconds: f64, clocks: &cpu::Clocks) -> Outcome {
         let checkins = self.latency.len();
         let (client, server) = clocks.used();
         Outcome {
             checkins,
-            start_unix_ms: start
-                .duration_since(UNIX_EPOCH)
-                .unwrap_or_default()
-                .as_millis() as u64,
+            start_unix_ms: start.as_millis() as u64,
             seconds,
             per_second: checkins as f64 / seconds.max(1e-9),
             p50_us: self.latency.value_at_quantile(0.5),

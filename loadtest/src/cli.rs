@@ -7,7 +7,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 use muster_loadtest::agent::{Options, capability};
 use muster_loadtest::bench::Plan;
 use muster_loadtest::churn;
@@ -116,26 +116,6 @@ pub enum Command {
     },
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum TransportArg {
-    /// HTTP polling.
-    Http,
-    /// Persistent WebSocket connections.
-    Ws,
-    /// Half HTTP, half WebSocket.
-    Mixed,
-}
-
-impl From<TransportArg> for Transport {
-    fn from(arg: TransportArg) -> Self {
-        match arg {
-            TransportArg::Http => Transport::Http,
-            TransportArg::Ws => Transport::Ws,
-            TransportArg::Mixed => Transport::Mixed,
-        }
-    }
-}
-
 #[derive(Debug, Args)]
 pub struct Run {
     /// URL of the OpAMP server; repeat for several gateways.
@@ -167,7 +147,7 @@ pub struct FleetArgs {
     pub agents: Option<usize>,
     /// OpAMP transport that the agents use.
     #[arg(long, value_enum, default_value = "http")]
-    pub transport: TransportArg,
+    pub transport: Transport,
     /// Share N connections per server among polling agents, to simulate more agents than the open file limit allows.
     #[arg(long, value_name = "N")]
     pub pool: Option<NonZeroU16>,
@@ -332,7 +312,7 @@ impl FleetArgs {
             ..Options::default()
         };
         Ok(FleetConfig {
-            transport: self.transport.into(),
+            transport: self.transport,
             pool: self.pool,
             roles: scaled(&self.roles, self.agents),
             seed: self.seed,

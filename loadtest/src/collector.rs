@@ -168,15 +168,10 @@ fn port(uid: Uid) -> u16 {
 
 fn composed(map: &AgentConfigMap) -> Result<Composed, String> {
     if map.config_map.is_empty() {
-        let (source, template) = (AgentConfigMap::default(), String::new());
         return Ok(Composed {
-            reported: OnceLock::new(),
-            reader: None,
-            source,
-            value: json!({}),
-            template,
+            template: String::new(),
             stopped: true,
-            remote: true,
+            ..Composed::new(json!({}), AgentConfigMap::default(), true)
         });
     }
     let mut value = own();

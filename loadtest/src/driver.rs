@@ -7,10 +7,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use proto::opamp::RemoteConfigStatuses;
 use proto::uid::Uid;
+use strum::{EnumCount, VariantArray};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::agent::{ConfigStatus, Disk, Effect, Event, Note, Order, Settings, SimAgent, Timer};
+use crate::agent::{Disk, Effect, Event, Note, Order, Settings, SimAgent, Timer};
 use crate::collector::Composed;
 use crate::stats::{Outcome, Record};
 use crate::telemetry::Exporter;
@@ -85,10 +86,6 @@ impl View {
             alive: false,
         }
     }
-
-    pub fn status(&self) -> Option<&ConfigStatus> {
-        self.disk.status.as_ref()
-    }
 }
 
 // === impl Driver ===
@@ -147,7 +144,7 @@ impl Driver {
             () = timer => {
                 let (_, kind) = next?;
                 self.timers[kind] = None;
-                let timer = Timer::ALL[kind];
+                let timer = Timer::VARIANTS[kind];
                 (timer != Timer::PodDies).then_some(Event::Timer(timer))
             }
         }

@@ -10,7 +10,7 @@ pub use config::{FleetConfig, Numbering, Transport};
 pub use handle::{AgentHandle, AgentState};
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use proto::uid::Uid;
@@ -86,10 +86,7 @@ impl Fleet {
             allow_remote: config.allow_remote,
         };
         let mut options = config.options.clone();
-        let wall = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        options.epoch_nanos = wall.as_nanos() as u64;
+        options.epoch_nanos = crate::telemetry::unix_time().as_nanos() as u64;
         let fleet = Fleet {
             options: Arc::new(options),
             composer: Arc::default(),
@@ -370,7 +367,7 @@ impl Fleet {
     }
 }
 
-fn bearer(token: &str) -> (String, String) {
+pub(crate) fn bearer(token: &str) -> (String, String) {
     ("authorization".to_owned(), format!("Bearer {token}"))
 }
 

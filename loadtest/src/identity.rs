@@ -83,9 +83,7 @@ impl Identity {
             ]),
             pod: None,
             steady_rate: None,
-            seed: u64::from_be_bytes([
-                dice[8], dice[9], dice[10], dice[11], dice[12], dice[13], dice[14], dice[15],
-            ]),
+            seed: u64::from_be_bytes(dice.as_chunks().0[1]),
         }
     }
 
@@ -129,7 +127,7 @@ fn uid(seed: u64, index: u64) -> Uid {
     Uid::from_wire(&bytes).expect("the version bits are not zero")
 }
 
-fn pair((key, value): (String, String)) -> KeyValue {
+pub(crate) fn pair((key, value): (String, String)) -> KeyValue {
     KeyValue {
         key,
         value: Some(AnyValue {

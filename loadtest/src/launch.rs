@@ -21,7 +21,8 @@ use serde::Serialize;
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use crate::cli::scenario::{Common, Output, ReportArgs, ScenarioCommand};
 use crate::run;
@@ -31,30 +32,6 @@ const FAILED_CHECK: u8 = 3;
 /// Time for the workers to start before the plan does.
 const HEAD_START: Duration = Duration::from_millis(500);
 const REPAIR_TIMEOUT: Duration = Duration::from_mins(5);
-
-/// Set by a signal or by a worker's failure.
-#[derive(Default)]
-struct Interrupt(watch::Sender<bool>);
-
-impl Interrupt {
-    fn set(&self) {
-        self.0.send_replace(true);
-    }
-
-    async fn wait(&self) {
-        // This cannot fail, since `self` is the sender.
-        let _ = self.0.subscribe().wait_for(|set| *set).await;
-    }
-
-    /// None if interrupted.
-    async fn unless<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            () = self.wait() => None,
-            done = work => Some(done),
-        }
-    }
-}
 
 pub async fn scenario(args: &ScenarioCommand) -> anyhow::Result<ExitCode> {
     let common = args.common();
@@ -197,7 +174,9 @@ async fn coordinate(
     start: SystemTime,
     mut probes: Vec<(Probe, Source)>,
 ) -> anyhow::Result<Results> {
-    let (common, clock, interrupt) = (args.common(), plan.clock(), &Interrupt::default());
+    let (common, clock) = (args.common(), plan.clock());
+    // Cancelled by a signal or by a worker's failure.
+    let interrupt = &CancellationToken::new();
     let (mut sigint, mut sigterm) = (
         signal(SignalKind::interrupt())?,
         signal(SignalKind::terminate())?,
@@ -217,7 +196,7 @@ async fn coordinate(
     let collecting = join_all(workers.iter_mut().map(|child| async {
         collect(child, interrupt)
             .await
-            .inspect_err(|_| interrupt.set())
+            .inspect_err(|_| interrupt.cancel())
     }));
     let watching = join_all(
         probes
@@ -228,8 +207,8 @@ async fn coordinate(
         tokio::join!(
             collecting,
             run_commands(args, plan, clock, interrupt),
-            interrupt.unless(watching),
-            interrupt.unless(show_progress(plan, clock)),
+            interrupt.run_until_cancelled(watching),
+            interrupt.run_until_cancelled(show_progress(plan, clock)),
         )
     };
     let (parts, commands, ..) = {
@@ -237,8 +216,8 @@ async fn coordinate(
         loop {
             tokio::select! {
                 done = &mut running => break done,
-                _ = sigint.recv() => interrupt.set(),
-                _ = sigterm.recv() => interrupt.set(),
+                _ = sigint.recv() => interrupt.cancel(),
+                _ = sigterm.recv() => interrupt.cancel(),
             }
         }
     };
@@ -285,7 +264,7 @@ fn spawn_worker(common: &Common, start: SystemTime, index: u16) -> std::io::Resu
 }
 
 /// Reads the line with a worker's results. The worker keeps running, so that the last reading of it succeeds.
-async fn collect(child: &mut Child, interrupt: &Interrupt) -> anyhow::Result<Results> {
+async fn collect(child: &mut Child, interrupt: &CancellationToken) -> anyhow::Result<Results> {
     let mut stdout = child.stdout.take().context("the worker has no stdout")?;
     let mut line = Vec::new();
     while line.last() != Some(&b'\n') {
@@ -293,7 +272,7 @@ async fn collect(child: &mut Child, interrupt: &Interrupt) -> anyhow::Result<Res
             read = stdout.read_buf(&mut line) => if read? == 0 {
                 anyhow::bail!("a worker process ended without results ({})", child.wait().await?);
             },
-            () = interrupt.wait(), if child.stdin.is_some() => drop(child.stdin.take()),
+            () = interrupt.cancelled(), if child.stdin.is_some() => drop(child.stdin.take()),
         }
     }
     let results: Result<Results, String> =
@@ -305,7 +284,7 @@ async fn run_commands(
     args: &ScenarioCommand,
     plan: &Plan,
     clock: Clock,
-    interrupt: &Interrupt,
+    interrupt: &CancellationToken,
 ) -> Vec<CommandResult> {
     let (option, first, repair) = match args {
         ScenarioCommand::Rollout {
@@ -321,7 +300,7 @@ async fn run_commands(
     };
     if args.common().shard_number() != 1
         || interrupt
-            .unless(clock.reach(plan.warm_up_ms()))
+            .run_until_cancelled(clock.reach(plan.warm_up_ms()))
             .await
             .is_none()
     {
@@ -329,7 +308,7 @@ async fn run_commands(
     }
     let end_ms = plan.warm_up_ms() + plan.scenario.outage_ms().unwrap_or(plan.duration_ms);
     let end = || async {
-        interrupt.unless(clock.reach(end_ms)).await;
+        interrupt.run_until_cancelled(clock.reach(end_ms)).await;
     };
     let mut results = vec![command::run(option, first, end()).await];
     if let Some(repair) = repair {
@@ -347,7 +326,7 @@ async fn run_commands(
         );
     }
     if results[0].error.is_some() {
-        interrupt.set();
+        interrupt.cancel();
     }
     results
 }

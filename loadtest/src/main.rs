@@ -68,13 +68,10 @@ async fn main() -> ExitCode {
 }
 
 fn exit_code(outcome: anyhow::Result<ExitCode>) -> ExitCode {
-    match outcome {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    outcome.unwrap_or_else(|error| {
+        eprintln!("error: {error:#}");
+        ExitCode::FAILURE
+    })
 }
 
 async fn bench<F>(plan: anyhow::Result<Plan>, measure: impl FnOnce(Plan) -> F) -> anyhow::Result<()>

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use comfy_table::{Cell, CellAlignment, Table, presets::UTF8_BORDERS_ONLY};
 use serde::Serialize;
 
-use crate::stats::{Record, Sample, Snapshot};
+use crate::stats::{Sample, Snapshot};
 
 /// A finished run.
 #[derive(Clone, Debug, Serialize)]
@@ -39,14 +39,6 @@ pub struct RunResult {
 // === impl RunResult ===
 
 impl RunResult {
-    /// Fills in what the record knows.
-    pub fn count(mut self, record: &Record) -> Self {
-        self.offers_per_hash = record.offers_per_hash();
-        self.repeated_offers = record.repeated_offers().len();
-        self.check_ins_per_second = self.totals.check_ins as f64 / self.seconds.max(1e-9);
-        self
-    }
-
     /// The rows of table and page: what, how much.
     pub fn rows(&self) -> Vec<(&'static str, String)> {
         let (totals, churn) = (&self.totals, self.churn);

@@ -30,14 +30,13 @@ pub async fn run(args: Run) -> anyhow::Result<()> {
         seconds,
         roles,
         interrupted,
-        check_ins_per_second: 0.0,
+        check_ins_per_second: totals.check_ins as f64 / seconds.max(1e-9),
         totals,
-        offers_per_hash: Default::default(),
-        repeated_offers: 0,
+        offers_per_hash: fleet.record().offers_per_hash(),
+        repeated_offers: fleet.record().repeated_offers().len(),
         churn: churn.totals(),
         samples,
-    }
-    .count(fleet.record());
+    };
     fleet.stop().await;
     println!("{}", result.table());
     write(&args, &result)

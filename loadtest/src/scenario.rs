@@ -22,8 +22,9 @@ use tokio::time::Instant;
 const STEPS_MAX: u64 = 600;
 
 /// What happens when the measurement starts. Times are in milliseconds.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(tag = "name", rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Scenario {
     Steady,
     Churn,
@@ -73,13 +74,7 @@ pub struct Plan {
 
 impl Scenario {
     pub fn name(&self) -> &'static str {
-        match self {
-            Scenario::Steady => "steady",
-            Scenario::Churn => "churn",
-            Scenario::Rollout { .. } => "rollout",
-            Scenario::ReconnectStorm { .. } => "reconnect-storm",
-            Scenario::RegionLoss { .. } => "region-loss",
-        }
+        self.into()
     }
 
     /// Whether the agents of `name` lose contact on purpose.

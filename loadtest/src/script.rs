@@ -150,22 +150,16 @@ impl Script {
     }
 
     pub fn rejects(&self) -> Option<&str> {
-        self.does.iter().find_map(|b| {
-            if let Behaviour::Rejects { error } = b {
-                Some(error.as_str())
-            } else {
-                None
-            }
+        self.does.iter().find_map(|b| match b {
+            Behaviour::Rejects { error } => Some(error.as_str()),
+            _ => None,
         })
     }
 
     pub fn crashes_after(&self) -> Option<Duration> {
-        self.does.iter().find_map(|b| {
-            if let Behaviour::CrashesAfter { after } = b {
-                Some(*after)
-            } else {
-                None
-            }
+        self.does.iter().find_map(|b| match b {
+            Behaviour::CrashesAfter { after } => Some(*after),
+            _ => None,
         })
     }
 
@@ -177,12 +171,9 @@ impl Script {
     }
 
     pub fn unhealthy_after(&self) -> Option<Duration> {
-        self.does.iter().find_map(|b| {
-            if let Behaviour::UnhealthyAfter { after } = b {
-                Some(*after)
-            } else {
-                None
-            }
+        self.does.iter().find_map(|b| match b {
+            Behaviour::UnhealthyAfter { after } => Some(*after),
+            _ => None,
         })
     }
 
@@ -203,23 +194,17 @@ impl Script {
 
     /// Start and length of the suspension.
     pub fn sleeps(&self) -> Option<(Duration, Duration)> {
-        self.does.iter().find_map(|b| {
-            if let Behaviour::Sleeps { from, length } = b {
-                Some((*from, *length))
-            } else {
-                None
-            }
+        self.does.iter().find_map(|b| match b {
+            Behaviour::Sleeps { from, length } => Some((*from, *length)),
+            _ => None,
         })
     }
 
     /// The index whose uid this agent shares.
     pub fn clone_of(&self) -> Option<usize> {
-        self.does.iter().find_map(|b| {
-            if let Behaviour::ClonesUid { of } = b {
-                Some(*of)
-            } else {
-                None
-            }
+        self.does.iter().find_map(|b| match b {
+            Behaviour::ClonesUid { of } => Some(*of),
+            _ => None,
         })
     }
 

@@ -337,6 +337,6 @@ impl Record {
     }
 }
 
-fn histogram() -> Histogram<u64> {
+pub(crate) fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3).expect("the bounds and digits are legal")
 }

@@ -10,8 +10,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -21,7 +19,7 @@ pub use counters::Data;
 pub use meter::{Condition, Meter, Pipelines};
 
 use crate::agent::SimAgent;
-use crate::transport::{Endpoint, Route};
+use crate::transport::{BoxError, Endpoint, Route, Sender};
 
 /// The path of OTLP/HTTP.
 pub const PATH: &str = "/v1/metrics";
@@ -33,8 +31,6 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// Marks a value that the host supplies. A simulated host supplies its agent's server and token.
 const FROM_HOST: &str = "${env:";
-
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The periodic OTLP reader of a config. Of several, the last is simulated.
 #[derive(Debug)]
@@ -79,17 +75,12 @@ impl Reader {
 
     fn client(&self, route: &Route) -> Result<Client, crate::transport::Error> {
         let endpoint = match self.endpoint.contains(FROM_HOST) {
-            true => None,
-            false => Some(Endpoint::parse_with_path(
-                &self.endpoint,
-                route.allow_remote,
-                PATH,
-            )?),
+            true => Endpoint {
+                path: PATH.to_owned(),
+                ..route.endpoint().clone()
+            },
+            false => Endpoint::parse_with_path(&self.endpoint, route.allow_remote, PATH)?,
         };
-        let endpoint = endpoint.unwrap_or_else(|| Endpoint {
-            path: PATH.to_owned(),
-            ..route.endpoint().clone()
-        });
         let resolve = |header: &(String, String)| match header.1.contains(FROM_HOST) {
             true => (route.headers.iter())
                 .find(|(name, _)| name.eq_ignore_ascii_case(&header.0))
@@ -107,7 +98,7 @@ pub(crate) struct Client {
     headers: Vec<(String, String)>,
     gzip: bool,
     tls: Arc<rustls::ClientConfig>,
-    connection: Option<SendRequest<Full<Bytes>>>,
+    connection: Option<Sender>,
 }
 
 impl Client {
@@ -159,25 +150,14 @@ impl Client {
                 .header("content-encoding", "gzip")
                 .header("transfer-encoding", "chunked");
         }
-        let mut sender = self.connect().await?;
+        let kept = self.connection.take();
+        let mut sender = self.endpoint.connect(kept, &self.tls).await?;
         let response = sender.send_request(request.body(Full::from(body))?).await?;
         let (head, body) = response.into_parts();
         Limited::new(body, ANSWER_BYTES_MAX).collect().await?;
         let is_closed = head.headers.get("connection").is_some_and(|v| v == "close");
         self.connection = (!is_closed).then_some(sender);
         Ok(head.status.as_u16())
-    }
-
-    async fn connect(&mut self) -> Result<SendRequest<Full<Bytes>>, BoxError> {
-        if let Some(mut sender) = self.connection.take()
-            && sender.ready().await.is_ok()
-        {
-            return Ok(sender);
-        }
-        let stream = self.endpoint.dial(&self.tls).await?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        Ok(sender)
     }
 }
 

@@ -13,6 +13,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,6 +28,9 @@ use crate::agent::Settings;
 const DIAL_MAX: Duration = Duration::from_secs(10);
 /// Answers above this are given up; the specification's receive limit.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
+
+pub(crate) type Sender = http1::SendRequest<Full<Bytes>>;
+pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a server cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -155,6 +162,23 @@ impl Endpoint {
         tokio::time::timeout(DIAL_MAX, dial)
             .await
             .map_err(std::io::Error::from)?
+    }
+
+    /// Returns `kept` if it can take another request, or else a new HTTP/1 connection.
+    pub(crate) async fn connect(
+        &self,
+        kept: Option<Sender>,
+        tls: &Arc<rustls::ClientConfig>,
+    ) -> Result<Sender, BoxError> {
+        if let Some(mut sender) = kept
+            && sender.ready().await.is_ok()
+        {
+            return Ok(sender);
+        }
+        let stream = self.dial(tls).await?;
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        Ok(sender)
     }
 }
 

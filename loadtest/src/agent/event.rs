@@ -58,7 +58,7 @@ pub enum Order {
 }
 
 /// One timer of each kind runs at most; setting it again replaces it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumCount, strum::VariantArray)]
 pub enum Timer {
     /// Poll over HTTP, heartbeat over WebSocket.
     Poll,
@@ -145,25 +145,4 @@ pub enum Note {
     HeartbeatChanged(Option<Duration>),
     /// Offered without the capability for it, or not legal.
     Ignored(&'static str),
-}
-
-// === impl Timer ===
-
-impl Timer {
-    /// How many kinds there are.
-    pub const COUNT: usize = 11;
-
-    pub const ALL: [Timer; Timer::COUNT] = [
-        Timer::Poll,
-        Timer::Retry,
-        Timer::Apply,
-        Timer::CollectorUp,
-        Timer::CollectorExit,
-        Timer::CollectorFails,
-        Timer::CollectorStart,
-        Timer::Sleep,
-        Timer::Wake,
-        Timer::PodDies,
-        Timer::Install,
-    ];
 }

@@ -187,17 +187,7 @@ impl Agent {
 // === the connection ===
 
 async fn dial(plan: &Plan) -> Result<Socket, Error> {
-    if plan.endpoint.tls {
-        return Err(Error::Tls);
-    }
-    let authority = plan.endpoint.authority();
-    let connect = |source| Error::Connect {
-        authority: authority.clone(),
-        source,
-    };
-    let address = (plan.endpoint.host.as_str(), plan.endpoint.port);
-    let stream = TcpStream::connect(address).await.map_err(connect)?;
-    stream.set_nodelay(true)?;
+    let (stream, authority) = (plan.connect().await?, plan.endpoint.authority());
     let url = format!("ws://{authority}{}", plan.endpoint.path);
     let mut request = url.into_client_request().map_err(broken)?;
     if let Some(token) = &plan.token

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::idle::registered;
 use super::{Error, Outcome, Plan, Tally, measure};
+use crate::fleet::bearer;
 use crate::identity::Identity;
 use crate::telemetry::{Client, Condition, Meter, PATH, Pipelines, logs, unix_time};
 use crate::transport::{self, Endpoint};
@@ -51,8 +52,7 @@ pub async fn metrics(
         path: if errors { logs::PATH } else { PATH }.to_owned(),
         ..plan.endpoint.clone()
     };
-    let bearer = |token| ("authorization".to_owned(), format!("Bearer {token}"));
-    let headers: Vec<_> = plan.token.iter().map(bearer).collect();
+    let headers = Vec::from_iter(plan.token.as_deref().map(bearer));
     let pipelines = Arc::new(pipelines);
     let started = unix_time().saturating_sub(Duration::from_secs(60));
     let agent = |index: usize| {

@@ -167,12 +167,9 @@ impl Newcomer {
         let effects = self.agent.step(event, self.started);
         effects
             .into_iter()
-            .filter_map(|e| {
-                if let Effect::Send(bytes) = e {
-                    Some(bytes)
-                } else {
-                    None
-                }
+            .filter_map(|effect| match effect {
+                Effect::Send(bytes) => Some(bytes),
+                _ => None,
             })
             .collect()
     }

@@ -2,6 +2,7 @@
 
 use std::io::{Error, ErrorKind};
 
+use prost::encoding::{decode_varint, encode_varint};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -29,17 +30,7 @@ pub struct Answer<'a> {
 
 impl Connection {
     pub async fn open(plan: &Plan) -> Result<Self, BenchError> {
-        if plan.endpoint.tls {
-            return Err(BenchError::Tls);
-        }
-        let authority = plan.endpoint.authority();
-        let stream = TcpStream::connect((plan.endpoint.host.as_str(), plan.endpoint.port))
-            .await
-            .map_err(|source| BenchError::Connect {
-                authority: authority.clone(),
-                source,
-            })?;
-        stream.set_nodelay(true)?;
+        let (stream, authority) = (plan.connect().await?, plan.endpoint.authority());
         let token = plan
             .token
             .as_ref()
@@ -130,31 +121,23 @@ pub fn poll(into: &mut Vec<u8>, uid: &[u8; 16], number: u64, capabilities: u64) 
     into.extend_from_slice(uid);
     if number > 0 {
         into.push(0x10);
-        varint(into, number);
+        encode_varint(number, into);
     }
     into.push(0x20);
-    varint(into, capabilities);
-}
-
-fn varint(into: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        into.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    into.push(value as u8);
+    encode_varint(capabilities, into);
 }
 
 /// Field 6, `flags`, of a ServerToAgent, without decoding the rest; 0 if it is absent or the bytes are no message.
 pub fn flags(mut message: &[u8]) -> u64 {
-    while let Some(key) = take_varint(&mut message) {
+    while let Ok(key) = decode_varint(&mut message) {
         let skip = match key & 7 {
-            0 => match take_varint(&mut message) {
-                Some(value) if key >> 3 == 6 => return value,
-                Some(_) => 0,
-                None => return 0,
+            0 => match decode_varint(&mut message) {
+                Ok(value) if key >> 3 == 6 => return value,
+                Ok(_) => 0,
+                Err(_) => return 0,
             },
             1 => 8,
-            2 => take_varint(&mut message).unwrap_or(u64::MAX),
+            2 => decode_varint(&mut message).unwrap_or(u64::MAX),
             5 => 4,
             _ => return 0,
         };
@@ -167,19 +150,6 @@ pub fn flags(mut message: &[u8]) -> u64 {
         }
     }
     0
-}
-
-fn take_varint(message: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = message.split_first()?;
-        *message = rest;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
 }
 
 #[cfg(test)]

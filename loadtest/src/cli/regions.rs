@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use muster_loadtest::fleet::Transport;
 
-use super::TransportArg;
 use super::scenario::time;
 
 pub const HELP: &str = "\
@@ -61,7 +61,7 @@ pub struct Options {
     pub partitions: u16,
     /// OpAMP transport that the agents use.
     #[arg(long, value_enum, default_value = "ws")]
-    pub transport: TransportArg,
+    pub transport: Transport,
     /// Wait before the first measurement, so that gates have metrics to compare with.
     #[arg(long, value_parser = time, default_value = "130s")]
     pub warm_up: Duration,

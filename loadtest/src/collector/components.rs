@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use proto::opamp::{AnyValue, AvailableComponents, ComponentDetails, KeyValue, any_value};
+use proto::opamp::{AvailableComponents, ComponentDetails};
 use serde::Deserialize;
+
+use crate::identity::pair;
 
 /// Which collector binary a supervisor runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Deserialize)]
@@ -194,14 +196,8 @@ fn list(distribution: Distribution) -> AvailableComponents {
 }
 
 fn details(module: String) -> ComponentDetails {
-    let value = AnyValue {
-        value: Some(any_value::Value::StringValue(module)),
-    };
     ComponentDetails {
-        metadata: vec![KeyValue {
-            key: "code.namespace".to_owned(),
-            value: Some(value),
-        }],
+        metadata: vec![pair(("code.namespace".to_owned(), module))],
         sub_component_map: BTreeMap::new(),
     }
 }

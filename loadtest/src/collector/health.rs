@@ -101,28 +101,13 @@ pub fn tree(health: &Health, config: &Composed, started: u64, now: u64) -> Compo
         )
     };
     let mut groups = BTreeMap::new();
-    let extensions = config.value()["service"]["extensions"]
-        .as_array()
-        .into_iter()
-        .flatten();
-    let extensions = names(extensions, "extension").map(leaf).collect();
+    let service = &config.value()["service"];
+    let extensions = names(service, "extension").map(leaf).collect();
     groups.insert("extensions".to_owned(), node(extensions));
-    for (name, pipeline) in config.value()["service"]["pipelines"]
-        .as_object()
-        .into_iter()
-        .flatten()
-    {
+    for (name, pipeline) in service["pipelines"].as_object().into_iter().flatten() {
         let components = ["receiver", "processor", "exporter"]
             .into_iter()
-            .flat_map(|kind| {
-                names(
-                    pipeline[format!("{kind}s")]
-                        .as_array()
-                        .into_iter()
-                        .flatten(),
-                    kind,
-                )
-            });
+            .flat_map(|kind| names(pipeline, kind));
         groups.insert(
             format!("pipeline:{name}"),
             node(components.map(leaf).collect()),
@@ -131,7 +116,8 @@ pub fn tree(health: &Health, config: &Composed, started: u64, now: u64) -> Compo
     node(groups)
 }
 
-fn names<'a>(list: impl Iterator<Item = &'a Value>, kind: &str) -> impl Iterator<Item = String> {
+fn names(parent: &Value, kind: &str) -> impl Iterator<Item = String> {
+    let list = parent[format!("{kind}s")].as_array().into_iter().flatten();
     list.filter_map(move |name| Some(format!("{kind}:{}", name.as_str()?)))
 }
 

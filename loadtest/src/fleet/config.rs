@@ -10,12 +10,14 @@ use crate::pod::Pods;
 use crate::script::ScriptFile;
 
 /// Which transport the agents use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Transport {
+    /// HTTP polling.
     #[default]
     Http,
+    /// Persistent WebSocket connections.
     Ws,
-    /// Even indices HTTP, odd ones WebSocket.
+    /// Half HTTP, half WebSocket.
     Mixed,
 }
 
@@ -89,6 +91,7 @@ pub struct FleetConfig {
 // === impl Transport ===
 
 impl Transport {
+    /// A mixed fleet uses HTTP for even indices, and WebSocket for odd ones.
     pub(super) fn wire(self, index: usize) -> Wire {
         match self {
             Transport::Http => Wire::Http,

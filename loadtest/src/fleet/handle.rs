@@ -103,7 +103,7 @@ impl AgentHandle {
             alive: view.alive,
             connected: view.connected,
             healthy: view.healthy,
-            status: view.status().cloned(),
+            status: view.disk.status,
             next_sequence_num: view.next_number,
         }
     }
@@ -116,20 +116,16 @@ impl AgentHandle {
 
     /// What this agent was offered, in order.
     pub fn offers(&self) -> Vec<Offer> {
-        self.record
-            .offers()
-            .into_iter()
-            .filter(|offer| offer.agent == self.index)
-            .collect()
+        let mut offers = self.record.offers();
+        offers.retain(|offer| offer.agent == self.index);
+        offers
     }
 
     /// What this agent has reported, in order.
     pub fn reports(&self) -> Vec<Report> {
-        self.record
-            .reports()
-            .into_iter()
-            .filter(|report| report.agent == self.index)
-            .collect()
+        let mut reports = self.record.reports();
+        reports.retain(|report| report.agent == self.index);
+        reports
     }
 
     pub(super) fn view(&self) -> View {

@@ -194,7 +194,7 @@ fn fleet(
     region: usize,
 ) -> anyhow::Result<Fleet> {
     Ok(Fleet::start(FleetConfig {
-        transport: options.transport.into(),
+        transport: options.transport,
         roles: (0..usize::from(options.families))
             .map(|it| (name(it), 1))
             .collect(),

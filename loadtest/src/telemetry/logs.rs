@@ -55,7 +55,7 @@ pub fn unauthorised(resource: &Resource, now: Duration) -> Vec<u8> {
         time_unix_nano: now.as_nanos() as u64,
         severity_number: ERROR,
         body: Some(text("Exporting failed. Dropping data.")),
-        attributes: pairs([
+        attributes: pairs(&[
             ("code.file.path", "exporterhelper/internal/queue_sender.go"),
             ("code.function.name", "internal.NewQueueSender.func1"),
             ("exception.message", error),
@@ -63,7 +63,7 @@ pub fn unauthorised(resource: &Resource, now: Duration) -> Vec<u8> {
         ]),
     };
     let scope = InstrumentationScope {
-        attributes: pairs([
+        attributes: pairs(&[
             ("otelcol.component.id", "otlphttp"),
             ("otelcol.component.kind", "exporter"),
         ]),
@@ -84,11 +84,11 @@ fn text(text: &str) -> AnyValue {
     AnyValue { value }
 }
 
-fn pairs<const N: usize>(pairs: [(&str, &str); N]) -> Vec<KeyValue> {
-    let pair = |(key, value): (&str, &str)| KeyValue {
+pub(super) fn pairs(pairs: &[(&str, &str)]) -> Vec<KeyValue> {
+    let pair = |&(key, value): &(&str, &str)| KeyValue {
         key: key.to_owned(),
         value: Some(text(value)),
         ..KeyValue::default()
     };
-    pairs.map(pair).into()
+    pairs.iter().map(pair).collect()
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
+use opentelemetry_proto::tonic::common::v1::{InstrumentationScope, KeyValue};
 use opentelemetry_proto::tonic::metrics::v1::{
     self as otlp, AggregationTemporality, Metric, NumberDataPoint as Point, metric::Data,
     number_data_point::Value as Number,
@@ -468,18 +468,11 @@ impl Meter {
     }
 
     fn point(&self, value: f64, attributes: &[(&str, &str)]) -> Point {
-        let attribute = |(key, text): &(&str, &str)| KeyValue {
-            key: (*key).to_owned(),
-            value: Some(AnyValue {
-                value: Some(any_value::Value::StringValue((*text).to_owned())),
-            }),
-            ..KeyValue::default()
-        };
         Point {
             start_time_unix_nano: self.start.as_nanos() as u64,
             time_unix_nano: self.time.as_nanos() as u64,
             value: Some(Number::AsInt(value as i64)),
-            attributes: attributes.iter().map(attribute).collect(),
+            attributes: super::logs::pairs(attributes),
             ..Point::default()
         }
     }

@@ -3,22 +3,20 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use prost::Message;
 use proto::opamp::ServerToAgent;
 use proto::uid::Uid;
 use std::io::Read;
 
 use super::pooled::{self, Response};
-use super::{ANSWER_BYTES_MAX, Route, retry_after};
+use super::{ANSWER_BYTES_MAX, BoxError, Route, Sender, retry_after};
 use crate::agent::Event;
 use crate::driver::{Driver, Io};
 
 /// A connection, or the intention to make one.
 struct Link {
     route: Route,
-    sender: Option<Connection>,
+    sender: Option<Sender>,
 }
 
 /// Runs the agent until it is stopped or switched off.
@@ -111,7 +109,8 @@ impl Link {
 
     async fn attempt(&mut self, uid: Uid, bytes: Bytes) -> Result<Response, BoxError> {
         let request = self.request(uid, bytes)?;
-        let mut sender = self.connection().await?;
+        let (kept, route) = (self.sender.take(), &self.route);
+        let mut sender = route.endpoint().connect(kept, &route.tls).await?;
         let response = sender.send_request(request).await?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX)
@@ -126,19 +125,6 @@ impl Link {
             gzip: coding.is_some_and(|coding| coding == "gzip"),
             body,
         })
-    }
-
-    /// The kept connection while it stands, otherwise a new one.
-    async fn connection(&mut self) -> Result<Connection, BoxError> {
-        if let Some(mut sender) = self.sender.take()
-            && sender.ready().await.is_ok()
-        {
-            return Ok(sender);
-        }
-        let stream = self.route.endpoint().dial(&self.route.tls).await?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        Ok(sender)
     }
 
     fn request(
@@ -160,27 +146,21 @@ impl Link {
 }
 
 fn event_of(response: Response) -> Result<Event, BoxError> {
-    let Response {
-        status,
-        retry_after,
-        gzip,
-        body,
-    } = response;
-    if status != 200 {
+    if response.status != 200 {
         return Ok(Event::HttpError {
-            status,
-            retry_after,
+            status: response.status,
+            retry_after: response.retry_after,
         });
     }
-    let body = if gzip { inflate(&body)? } else { body };
+    let body = match response.gzip {
+        true => inflate(&response.body)?,
+        false => response.body,
+    };
     Ok(match ServerToAgent::decode(body) {
         Ok(reply) => Event::Reply(Box::new(reply)),
         Err(_) => Event::Undecodable,
     })
 }
-
-type Connection = http1::SendRequest<Full<Bytes>>;
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 fn inflate(body: &[u8]) -> std::io::Result<Bytes> {
     let mut inflated = Vec::new();

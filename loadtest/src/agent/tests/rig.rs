@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use proto::opamp::{AgentRemoteConfig, AgentToServer, RemoteConfigStatuses, ServerToAgent};
+use strum::{EnumCount, VariantArray};
 
 use crate::agent::{Disk, Effect, Event, Note, Options, Settings, SimAgent, Timer, Wire};
 use crate::collector::{Composer, config_map};
@@ -117,7 +118,7 @@ impl Rig {
             self.now = at;
             self.timers[kind] = None;
             let before = self.raw.len();
-            self.event(Event::Timer(Timer::ALL[kind]));
+            self.event(Event::Timer(Timer::VARIANTS[kind]));
             if self.raw.len() > before {
                 self.settle();
             }
