@@ -22,6 +22,8 @@ use std::fmt::Write;
 
 use crate::time::second;
 use formats::certificate::document;
+use otelconfig::add::overlay::Overlay;
+use partition::control::Documents;
 use partition::ledger::Fatal;
 use proto::store;
 
@@ -77,6 +79,12 @@ impl Json {
     }
 
     pub const END: &str = "\n  ]\n}\n";
+}
+
+/// The version that an overlay's rollout delivers. Empty if it is not stored.
+fn overlay_of(documents: &Documents, rollout: &store::Rollout) -> Overlay {
+    let overlay = documents.overlay(&rollout.family, rollout.to);
+    overlay.unwrap_or_default()
 }
 
 /// A time in RFC 3339, or an empty string for 0.

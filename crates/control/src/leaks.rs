@@ -40,6 +40,7 @@ pub use report::{Agent, Report};
 pub use request::{InvalidPeriod, Request};
 
 use crate::context::Context;
+use crate::revisions::overlay_progress::listed;
 use crate::survey::scope::{Check, Scope, accepted_versions};
 use query::Count;
 use versions::counter;
@@ -223,9 +224,8 @@ fn intervals(documents: &Documents) -> BTreeMap<String, u64> {
     let interval = |family: &store::Family| {
         let revisions = [family.stable, family.target]
             .into_iter()
-            .filter_map(|it| documents.revisions.get(&(family.name.clone(), it)));
-        let intervals =
-            revisions.map(|it| metrics_interval_ms(&it.value).unwrap_or(DEFAULT_INTERVAL_MS));
+            .filter_map(|it| documents.numbered(&family.name, it));
+        let intervals = revisions.map(|it| metrics_interval_ms(it).unwrap_or(DEFAULT_INTERVAL_MS));
         Some((
             family.name.clone(),
             intervals.max().filter(|it| *it != DEFAULT_INTERVAL_MS)?,
@@ -256,12 +256,7 @@ pub(crate) fn awaited(cx: &Context, documents: &Documents, parent: &store::Rollo
                     + first_counts_ms(intervals.get(&family.family))
         })
     };
-    if !parent
-        .overlay
-        .iter()
-        .flat_map(|it| &it.families)
-        .any(is_recent)
-    {
+    if !listed(parent).iter().any(is_recent) {
         return 0;
     }
     let leaks = of_versions(

@@ -254,22 +254,20 @@ impl<'a> Inputs<'a> {
             false => Outlines::new(),
         };
         // A revision that must be composed again gets its own number only when its rollout starts.
-        let target = match request.with_defaults && !request.baseline {
-            true => crate::revisions::compose::with_all_defaults(&documents, requested),
-            false => crate::revisions::baseline::target(
-                &documents,
-                requested,
-                request.baseline,
-                &outlines,
-            ),
-        };
+        let target = crate::revisions::baseline::target(
+            &documents,
+            requested,
+            request.baseline,
+            request.with_defaults,
+            &outlines,
+        );
         let revision = Arc::new(store::Revision {
             number: requested.number,
             ..target?
         });
-        let precedence = revision.precedence;
+
         let (mut candidates, unknown_builds) = cx
-            .complete(|| candidates(cx, name, precedence, &revision))?
+            .complete(|| candidates(cx, &revision))?
             .map_err(Error::Read)?;
         if let Some(open) = documents.find_rollout(name).map(|rollout| &rollout.value)
             && request.supersede == "continue"

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::certificate::period::audit::{Audit, Covered, Incident, Pattern, TestResult};
+use itertools::Itertools;
 use partition::control::Documents;
 use primitives::wording::{percent, thousands};
-use prost::Message;
-use proto::api::LeakTestResult;
 use proto::store::Rollout;
 
 use super::overlay::{test, with_tests};
@@ -14,6 +13,7 @@ use super::second;
 use crate::context::Context;
 use crate::leaks::Leaks;
 use crate::leaks::roster::{Listed, ReadRoster};
+use crate::revisions::overlay_progress::results;
 
 /// Agents, covered names, and gaps by family.
 pub(super) const LISTED_MAX: usize = 200_000;
@@ -98,9 +98,7 @@ fn covered(listed: Listed, leaks: &Leaks) -> Covered {
 fn patterns(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Pattern> {
     let mut all: BTreeMap<(String, String), BTreeSet<u64>> = BTreeMap::new();
     for rollout in rollouts {
-        let overlay = documents
-            .overlay(&rollout.family, rollout.to)
-            .unwrap_or_default();
+        let overlay = super::overlay_of(documents, rollout);
         for defined in otelconfig::add::sensitive::definitions::of(&overlay) {
             all.entry(defined).or_default().insert(rollout.to);
         }
@@ -119,10 +117,8 @@ fn tests(documents: &Documents, rollouts: &[&Rollout], family: &str) -> Vec<Test
     let mut configs: BTreeMap<TestResult, u64> = BTreeMap::new();
     for (version, rollout) in BTreeMap::from_iter(rollouts.iter().map(|it| (it.to, *it))) {
         let tested = with_tests(documents, rollout).into_iter();
-        let results = tested
-            .filter(|it| family.is_empty() || it.family == family)
-            .flat_map(|it| &it.tests);
-        for result in results.filter_map(|it| LeakTestResult::decode(&it[..]).ok()) {
+        let own = tested.filter(|it| family.is_empty() || it.family == family);
+        for result in own.flat_map(results) {
             let found = test(result, true);
             let alike = TestResult {
                 accepted: found.accepted,
@@ -138,11 +134,8 @@ fn tests(documents: &Documents, rollouts: &[&Rollout], family: &str) -> Vec<Test
         }
     }
 
-    let mut all = Vec::from_iter(
-        configs
-            .into_iter()
-            .map(|(it, configs)| TestResult { configs, ..it }),
-    );
-    all.sort_by_key(|it| it.version);
-    all
+    let all = configs
+        .into_iter()
+        .map(|(it, configs)| TestResult { configs, ..it });
+    all.sorted_by_key(|it| it.version).collect()
 }

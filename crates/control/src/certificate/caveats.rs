@@ -32,6 +32,16 @@ pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     caveats
 }
 
+/// A caveat that no operator is responsible for.
+pub(super) fn caveat(kind: &str, subject: String, detail: &str) -> Caveat {
+    Caveat {
+        by: String::new(),
+        detail: detail.to_owned(),
+        kind: kind.to_owned(),
+        subject,
+    }
+}
+
 /// What was lost during the change. An overlay's certificate has this caveat from each family.
 fn dropped(rollout: &store::Rollout) -> Option<Caveat> {
     let loss = account::recorded(rollout);
@@ -39,12 +49,7 @@ fn dropped(rollout: &store::Rollout) -> Option<Caveat> {
         0 => NOT_VERIFIED,
         _ => DATA_LOST,
     };
-    (!loss.is_none()).then(|| Caveat {
-        by: String::new(),
-        detail: loss.describe(0),
-        kind: kind.to_owned(),
-        subject: "exporter queues".to_owned(),
-    })
+    (!loss.is_none()).then(|| caveat(kind, "exporter queues".to_owned(), &loss.describe(0)))
 }
 
 /// The rollout that made these configs stable, if this one only repeats them. Repeating it proves no more than that did.
@@ -82,17 +87,10 @@ fn untested(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
         let mut waves = observed.iter().flat_map(|it| it.waves(&role.role));
         had_none && !unchanged.contains(&role.role) && waves.all(|it| it.of(Bucket::Converged) == 0)
     };
-    let caveat = |role: &store::RoleProgress| Caveat {
-        by: String::new(),
-        detail: "no agent was updated, so none has tested its config".to_owned(),
-        kind: NOT_VERIFIED.to_owned(),
-        subject: format!("role {}", role.role),
-    };
-    rollout
-        .roles
-        .iter()
-        .filter(is_untested)
-        .map(caveat)
+    let detail = "no agent was updated, so none has tested its config";
+    let roles = rollout.roles.iter().filter(is_untested);
+    roles
+        .map(|it| caveat(NOT_VERIFIED, format!("role {}", it.role), detail))
         .collect()
 }
 
@@ -163,12 +161,9 @@ fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
                     fleet::rollout::Check::Leaks => measured.leaks.as_ref(),
                     _ => None,
                 });
-                caveats.extend(judge(spec.observe, measured).map(|(kind, detail)| Caveat {
-                    by: String::new(),
-                    detail,
-                    kind: kind.to_owned(),
-                    subject: format!("{} wave {}: check {}", role.name, wave + 1, spec.check),
-                }));
+                let subject = format!("{} wave {}: check {}", role.name, wave + 1, spec.check);
+                let judged = judge(spec.observe, measured);
+                caveats.extend(judged.map(|(kind, detail)| caveat(kind, subject, &detail)));
             }
         }
     }

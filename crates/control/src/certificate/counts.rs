@@ -10,7 +10,7 @@ use partition::control::Documents;
 use proto::api::{LeakGap, LeakGapCause, Protection};
 use proto::store;
 
-use super::caveats::NOT_VERIFIED;
+use super::caveats::{NOT_VERIFIED, caveat};
 use super::lines::ACCEPTED;
 use super::{elsewhere, second, timestamp};
 use crate::context::Context;
@@ -95,12 +95,7 @@ pub(super) fn facts(leaks: &Leaks) -> Vec<Caveat> {
     let present = &leaks.present;
     let mut found = vec![verdict::to_caveat(present.protection(), &present.headline)];
     let allowed = present.notes.iter().filter(|it| it.kind == ALLOWED);
-    found.extend(allowed.map(|it| Caveat {
-        by: String::new(),
-        detail: it.text.clone(),
-        kind: ALLOWED.to_owned(),
-        subject: "sensitive data".to_owned(),
-    }));
+    found.extend(allowed.map(|it| caveat(ALLOWED, "sensitive data".to_owned(), &it.text)));
     found.extend(last_match(leaks));
     found
 }
@@ -108,12 +103,8 @@ pub(super) fn facts(leaks: &Leaks) -> Vec<Caveat> {
 fn last_match(leaks: &Leaks) -> Option<Caveat> {
     let period = Some(&leaks.period).filter(|it| it.last_match_ms != 0)?;
 
-    Some(Caveat {
-        by: String::new(),
-        detail: format!("Last match at {}", second(period.last_match_ms)),
-        kind: LAST_MATCH.to_owned(),
-        subject: "live traffic".to_owned(),
-    })
+    let detail = format!("Last match at {}", second(period.last_match_ms));
+    Some(caveat(LAST_MATCH, "live traffic".to_owned(), &detail))
 }
 
 /// A backlog outlasts the time before the rule, since its records can still leave. The totals include what an older
@@ -127,27 +118,22 @@ fn is_caveat(gap: &LeakGap) -> bool {
 }
 
 fn gap(gap: &LeakGap) -> Caveat {
-    Caveat {
-        by: String::new(),
-        detail: gap.detail.clone(),
-        kind: if gap.protection() == Protection::Exposed {
-            "exposed"
-        } else {
-            NOT_VERIFIED
-        }
-        .to_owned(),
-        subject: format!(
-            "some traffic from {} to {}",
-            second(gap.from_ms),
-            second(gap.to_ms)
-        ),
-    }
+    let kind = match gap.protection() {
+        Protection::Exposed => "exposed",
+        _ => NOT_VERIFIED,
+    };
+    let [from, to] = [gap.from_ms, gap.to_ms].map(second);
+    caveat(
+        kind,
+        format!("some traffic from {from} to {to}"),
+        &gap.detail,
+    )
 }
 
 /// One for each cause of gaps, and for each status that a member's line does not show by its kind.
 pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
     let groups = leaks.report.agents.chunk_by(|a, b| a.status == b.status);
-    let caveat = |agents: &[leaks::Agent]| {
+    let of_group = |agents: &[leaks::Agent]| {
         let (kind, detail) = match agents[0].status {
             Status::Leaked => (
                 "leaked",
@@ -164,15 +150,11 @@ pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        Some(Caveat {
-            by: String::new(),
-            detail: detail.to_owned(),
-            kind: kind.to_owned(),
-            subject: format!("traffic of {}{more}", names.join(", ")),
-        })
+        let subject = format!("traffic of {}{more}", names.join(", "));
+        Some(caveat(kind, subject, detail))
     };
     let gaps = leaks.period.causes.iter().filter(|it| is_caveat(it));
-    groups.filter_map(caveat).chain(gaps.map(gap)).collect()
+    groups.filter_map(of_group).chain(gaps.map(gap)).collect()
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use fleet::desired_state::SnapshotRole;
 use formats::certificate::document::{Group, Kind, Line, Role};
 use partition::ledger::{Fatal, Log};
-use proto::store::Link;
 use proto::uid::Uid;
 use state::inventory::Row;
 
@@ -59,15 +58,9 @@ pub(super) fn line(
 
     let mut name = row.name();
     name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
-    let connection = match row.link {
-        Link::Connected => "connected",
-        Link::Lost => "lost",
-        Link::Left => "left",
-        Link::Unspecified => "",
-    };
 
     Line {
-        connection: connection.to_owned(),
+        connection: state::partition::merge::link_name(row.link).to_owned(),
         converged_at: timestamp(delivery.map_or(0, |delivery| delivery.converged_ms)),
         healthy: row.counts_as_healthy(),
         name,

@@ -14,18 +14,17 @@ use partition::control::Documents;
 use partition::control::files;
 use partition::ledger::{Fatal, now_ms, table};
 use primitives::wording::plural;
-use prost::Message;
 use proto::api::{LeakTestResult, TestOutcome};
 use proto::store;
 use state::control::overlays::version_in;
 
-use super::caveats::{self, NOT_VERIFIED};
+use super::caveats::{self, NOT_VERIFIED, caveat};
 use super::counts;
 use super::lines::ACCEPTED;
 use crate::context::Context;
 use crate::leaks::Leaks;
 use crate::revisions::overlay_manifest::redacted_manifest;
-use crate::revisions::overlay_progress::listed;
+use crate::revisions::overlay_progress::{listed, results};
 
 /// The statement must fit in one entry, however many families there are.
 const CAVEATS_MAX: usize = 2_000;
@@ -40,10 +39,8 @@ pub(super) fn add_to_statement(
     (lines, leaks): (&[Line], Option<&Leaks>),
     statement: &mut Statement,
 ) -> Result<(), Fatal> {
-    let spec = documents
-        .overlay(&rollout.family, rollout.to)
-        .unwrap_or_default();
-    let planned = rollout.overlay.as_ref().map_or(&[][..], |it| &it.families);
+    let spec = super::overlay_of(documents, rollout);
+    let planned = listed(rollout);
     let families = families(documents, rollout, &spec, lines);
     let overlay = Overlay {
         counts: leaks.map(counts::statement),
@@ -186,11 +183,7 @@ fn tests(planned: &[&store::OverlayFamily], families: &[Family]) -> Vec<Test> {
         .iter()
         .filter_map(|it| Some((it, updated.get(&*it.family)?)))
     {
-        for result in plan
-            .tests
-            .iter()
-            .filter_map(|it| LeakTestResult::decode(&it[..]).ok())
-        {
+        for result in results(plan) {
             let config = TestedConfig {
                 delivery_hash: result.delivery_hash.clone(),
                 family: plan.family.clone(),
@@ -239,15 +232,6 @@ pub(super) fn test(result: LeakTestResult, is_current: bool) -> Test {
         origin: result.origin,
         outcome: outcome.to_owned(),
         value: result.value,
-    }
-}
-
-fn caveat(kind: &str, subject: String, detail: &str) -> Caveat {
-    Caveat {
-        by: String::new(),
-        detail: detail.to_owned(),
-        kind: kind.to_owned(),
-        subject,
     }
 }
 
@@ -395,6 +379,8 @@ fn of_children(
 
 #[cfg(test)]
 mod tests {
+    use prost::Message;
+
     use super::*;
 
     fn family(name: &str, status: &str) -> Family {

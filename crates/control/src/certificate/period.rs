@@ -156,9 +156,7 @@ fn read<'d>(documents: &'d Documents, summaries: Option<Vec<&RolloutSummary>>) -
 fn versions(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Version> {
     let mut shown = BTreeSet::new();
     let version = |rollout: &&Rollout| {
-        let overlay = documents
-            .overlay(&rollout.family, rollout.to)
-            .unwrap_or_default();
+        let overlay = super::overlay_of(documents, rollout);
         let (sensitive, is_new) = (overlay.sensitive.as_ref(), shown.insert(rollout.to));
         let rules = sensitive.map(|it| it.rules.clone()).unwrap_or_default();
         Version {

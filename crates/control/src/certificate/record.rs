@@ -18,6 +18,7 @@ use state::control::overlays::uses;
 use state::inventory::{List, Row};
 use state::ledger::unchanged;
 
+use super::caveats::{NOT_VERIFIED, caveat};
 use super::lines::{NOT_APPLIED, PartitionLines, line, position};
 use super::retention::{of_stable, removals};
 use super::survey::Survey;
@@ -139,18 +140,14 @@ fn observe(
 
 /// An overlay's certificate has these from each family.
 fn withheld_caveats(lines: &[Line]) -> Vec<Caveat> {
-    let caveat = |why: Withheld| {
+    let of_reason = |why: Withheld| {
         let agents = lines.iter().filter(|it| it.status == why.name()).count() as u64;
-        (agents > 0).then(|| Caveat {
-            by: String::new(),
-            detail: why.remedy().to_owned(),
-            kind: super::caveats::NOT_VERIFIED.to_owned(),
-            subject: format!("{} left out", plural(agents, "agent")),
-        })
+        let subject = format!("{} left out", plural(agents, "agent"));
+        (agents > 0).then(|| caveat(NOT_VERIFIED, subject, why.remedy()))
     };
     [Withheld::KeyChanged, Withheld::NoRow]
         .into_iter()
-        .filter_map(caveat)
+        .filter_map(of_reason)
         .collect()
 }
 

@@ -58,9 +58,7 @@ impl Query for Survey {
 
 impl Survey {
     pub(super) fn new(documents: &Documents, rollout: &store::Rollout) -> Self {
-        let overlay = documents
-            .overlay(&rollout.family, rollout.to)
-            .unwrap_or_default();
+        let overlay = super::overlay_of(documents, rollout);
         let check = Check::of_overlay(documents, &rollout.family, &[rollout.to]);
         let planned = rollout.overlay.iter().flat_map(|it| &it.families);
         Survey {

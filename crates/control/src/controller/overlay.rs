@@ -84,9 +84,7 @@ async fn open(
     let total = listed(&parent).len() as u64;
     parent.prepared = true;
     parent.started_ms = now_ms();
-    parent.from = documents
-        .head(&parent.family)
-        .map_or(0, |it| it.value.stable);
+    parent.from = documents.stable_number(&parent.family);
     set_state(&mut parent, State::Running, Cause::OverlayStarted { total });
 
     let mut change = entry(vec![], vec![]);

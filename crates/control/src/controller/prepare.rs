@@ -48,6 +48,7 @@ use lists::Lists;
 const BOUND_MS: u64 = 5_000;
 
 /// Why a rollout did not open in this pass.
+#[derive(derive_more::From)]
 enum NotOpened {
     /// It can never open.
     Abort(String),
@@ -56,18 +57,13 @@ enum NotOpened {
     /// The next pass tries again.
     Later,
 
+    #[from]
     Store(ProposeError),
 }
 
 impl From<Unreadable> for NotOpened {
     fn from(_: Unreadable) -> Self {
         NotOpened::Unreadable
-    }
-}
-
-impl From<ProposeError> for NotOpened {
-    fn from(error: ProposeError) -> Self {
-        NotOpened::Store(error)
     }
 }
 

@@ -127,14 +127,12 @@ impl Counts {
             .flatten()
             .zip(other.by_action.iter().flatten());
         by_action.for_each(|(own, added)| *own += added);
-        other
-            .gaps
-            .iter()
-            .for_each(|(cause, it)| it.add_to(&mut self.gaps, *cause));
-        other
-            .graded
-            .iter()
-            .for_each(|(key, it)| it.add_to(&mut self.graded, *key));
+        for (cause, extent) in &other.gaps {
+            extent.add_to(&mut self.gaps, *cause);
+        }
+        for (key, extent) in &other.graded {
+            extent.add_to(&mut self.graded, *key);
+        }
         self.masked_from_s = self
             .masked_from_s
             .into_iter()

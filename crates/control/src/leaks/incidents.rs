@@ -3,6 +3,7 @@
 use fleet::protection::Protection;
 use fleet::protection::incident::Incident;
 use fleet::protection::period::{Extent, Summary};
+use itertools::Itertools;
 use otelconfig::add::overlay::qualified;
 use otelconfig::add::sensitive::gap::Gap;
 use partition::chain;
@@ -76,15 +77,11 @@ fn to_api(
     explanations: &[IncidentExplanation],
     limit: usize,
 ) -> api::Incident {
-    let mut agents = Vec::from_iter(&incident.agents);
-    agents.sort_by_key(|(_, name)| *name);
-    let agents = agents
-        .into_iter()
-        .take(limit)
-        .map(|(uid, name)| api::IncidentAgent {
-            uid: uid.clone(),
-            name: name.clone(),
-        });
+    let by_name = incident.agents.iter().sorted_by_key(|(_, name)| *name);
+    let agents = by_name.take(limit).map(|(uid, name)| api::IncidentAgent {
+        uid: uid.clone(),
+        name: name.clone(),
+    });
 
     let own = explanations.iter().filter(|it| explains(it, incident));
     let explanations = own.map(|it| api::IncidentExplanation {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::protection::{Protection, incident};
 use fleet::usage::counts::{SIGNALS, Step};
 use fleet::usage::series::Series;
+use itertools::Itertools;
 use otelconfig::add::overlay::Overlay;
 use otelconfig::add::sensitive::status::Status;
 use otelconfig::judge::exception::Exception;
@@ -360,10 +361,8 @@ pub(crate) fn kinds<'a>(
 
 /// `card in traces, email in logs`.
 pub(crate) fn describe(kinds: BTreeSet<(&str, &str)>) -> String {
-    Vec::from_iter(
-        kinds
-            .into_iter()
-            .map(|(pattern, signal)| format!("{pattern} in {signal}")),
-    )
-    .join(", ")
+    kinds
+        .into_iter()
+        .map(|(pattern, signal)| format!("{pattern} in {signal}"))
+        .join(", ")
 }

@@ -207,14 +207,12 @@ impl Report {
         self.absent += other.absent;
         self.sources.merge(other.sources);
         self.timeline.merge(&other.timeline);
-        other
-            .gaps
-            .into_iter()
-            .for_each(|(key, it)| it.add_to(&mut self.gaps, key));
-        other
-            .graded
-            .into_iter()
-            .for_each(|(key, it)| it.add_to(&mut self.graded, key));
+        for (key, extent) in other.gaps {
+            extent.add_to(&mut self.gaps, key);
+        }
+        for (key, extent) in other.graded {
+            extent.add_to(&mut self.graded, key);
+        }
         other.outages.into_iter().for_each(|it| self.add_outage(it));
         self.collectors.all += other.collectors.all;
         self.collectors.exposed += other.collectors.exposed;

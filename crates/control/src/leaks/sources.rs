@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use fleet::usage::counts::{SIGNALS, Step, Subject};
+use itertools::Itertools;
 use otelconfig::add::sensitive::Sensitive;
 use proto::api;
 use serde::{Deserialize, Serialize};
@@ -74,9 +75,9 @@ impl Sources {
     }
 
     fn largest(&self, limit: usize) -> impl Iterator<Item = (Place, Found)> {
-        let mut all = Vec::from_iter(&self.places);
-        all.sort_by_key(|(_, found)| Reverse(**found));
-        all.into_iter()
+        self.places
+            .iter()
+            .sorted_by_key(|(_, found)| Reverse(**found))
             .take(limit)
             .map(|(place, found)| (place.clone(), *found))
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use fleet::budget::Budget;
 use fleet::rollout::PlanSpec;
 use fleet::source::{self, Change, Kind, Object};
+use itertools::Itertools;
 use manifest::{FamilySpec, Manifest, change_text, size_text, weakened_plan};
 use partition::control::{Documents, budget_to_store, is_draft, plan_to_store};
 use partition::ledger::{entry, now_ms, once};
@@ -311,18 +312,14 @@ fn error_in(object: &Object, kind: FindingKind, path: &str, message: String) -> 
 }
 
 fn duplicates(manifests: &[Manifest]) -> Vec<Finding> {
-    let mut counts = BTreeMap::new();
-    for manifest in manifests {
-        *counts.entry(object_of(manifest)).or_insert(0) += 1;
-    }
-    let error = |(object, count)| {
+    let counts = manifests.iter().map(object_of).sorted().dedup_with_count();
+    let error = |(count, object)| {
         let Object { kind, name } = &object;
         let message =
             format!("{kind} `{name}` appears {count} times in this request: remove all but one");
         error_in(&object, FindingKind::Manifest, "metadata.name", message)
     };
-    counts.retain(|_, count| *count > 1);
-    counts.into_iter().map(error).collect()
+    counts.filter(|(count, _)| *count > 1).map(error).collect()
 }
 
 fn change_name(change: Change) -> &'static str {

@@ -183,5 +183,5 @@ fn replaced<'d>(
                 .from,
         );
     }
-    Some(&documents.revisions.get(&(head.name.clone(), before))?.value)
+    documents.numbered(&head.name, before)
 }

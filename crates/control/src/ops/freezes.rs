@@ -9,10 +9,11 @@ use proto::api::{EndFreezeRequest, SetFreezeRequest};
 use proto::store::Freeze;
 
 use super::error::{Error, Result};
-use super::transaction::{Transaction, commit, timestamp, with_reason};
+use super::transaction::{Transaction, commit, with_reason};
 use crate::context::Context;
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, NotFound};
+use crate::time::second;
 
 /// Every wave is checked against each freeze that has not ended.
 const LIVE_MAX: usize = 1_000;
@@ -72,12 +73,9 @@ pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
     let weekly = weekly.map_or(String::new(), |it| format!(", every {it}"));
     let until = match freeze.until_ms {
         NO_END_MS => String::new(),
-        until_ms => format!(" until {}", timestamp(until_ms)),
+        until_ms => format!(" until {}", second(until_ms)),
     };
-    let detail = format!(
-        "{families}{weekly}, from {}{until}",
-        timestamp(freeze.from_ms)
-    );
+    let detail = format!("{families}{weekly}, from {}{until}", second(freeze.from_ms));
     tx.save(freeze, "freeze.set", with_reason(detail, &freeze.reason));
     Ok(())
 }

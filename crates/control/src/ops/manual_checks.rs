@@ -2,6 +2,7 @@
 
 use fleet::governance::grants::is_same_person;
 use fleet::rollout::{Check, Rollout};
+use itertools::Itertools;
 use partition::ledger::{now_ms, once};
 use proto::{api, store};
 
@@ -131,12 +132,8 @@ fn pending_checks(rollout: &Rollout) -> Vec<PendingCheck> {
 
 /// Formats checks as `role/approver`, for example `agent/platform, gateway/platform`.
 fn names(waiting: &[PendingCheck]) -> String {
-    let mut names: Vec<String> = waiting
-        .iter()
-        .map(|waiting| format!("{}/{}", waiting.role, waiting.who))
-        .collect();
-    names.dedup();
-    names.join(", ")
+    let names = waiting.iter().map(|it| format!("{}/{}", it.role, it.who));
+    names.dedup().join(", ")
 }
 
 fn audit_detail(waiting: &PendingCheck, request: &api::AnswerCheckRequest) -> String {

@@ -17,11 +17,12 @@ use proto::store::Pin;
 use proto::uid::Uid;
 
 use super::error::{Error, Result};
-use super::transaction::{Transaction, commit, timestamp, with_reason};
+use super::transaction::{Transaction, commit, with_reason};
 use crate::context::Context;
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, NotFound, Refused};
 use crate::revisions::authority::{self, Change};
+use crate::time::second;
 
 /// Every agent is checked against each pin that has not ended.
 const LIVE_MAX: usize = 1_000;
@@ -170,7 +171,7 @@ pub(super) fn stage(tx: &mut Transaction<'_>, pin: &Pin) -> Result<()> {
         Ok(uid) => format!("agent {uid}"),
         Err(_) => format!("agents with `{}`", pin.selector),
     };
-    let (family, revision, until) = (&pin.family, pin.revision, timestamp(pin.until_ms));
+    let (family, revision, until) = (&pin.family, pin.revision, second(pin.until_ms));
     let detail = format!(
         "{agents} at {family} revision {revision} until {until}, owner {}",
         pin.owner

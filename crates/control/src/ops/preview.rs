@@ -216,10 +216,8 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
         original(request.revision)
     });
     // Elsewhere 0 means the latest revision, but a rollback must name its target.
-    let target = documents.revisions.get(&(name.clone(), request.revision));
-    let target = &target
-        .ok_or_else(|| lookup::no_revision(family, request.revision))?
-        .value;
+    let target = documents.numbered(name, request.revision);
+    let target = target.ok_or_else(|| lookup::no_revision(family, request.revision))?;
     let [stable, last_stable] = [family.stable, documents.last_stable(family)]
         .map(|number| (number != 0).then(|| RevisionNumber(original(number))));
     revisions::rollback_target(name, stable, last_stable, to, Some(life(target)))

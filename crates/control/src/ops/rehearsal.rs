@@ -2,6 +2,7 @@
 //! contacts no webhook or Prometheus server.
 
 use fleet::governance::actor::{Act, Role};
+use itertools::Itertools;
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use prost::Message;
@@ -165,8 +166,7 @@ async fn activation(
         errors.retain(|it| confirmed_reach(request, &outcome, it).is_none());
         let family = name_of(&outcome);
         refusals.extend(errors.iter().map(|it| not_started(it, &family, plan)));
-        let mut seen = std::collections::BTreeSet::new();
-        refusals.retain(|it| seen.insert(it.clone()));
+        refusals = refusals.into_iter().unique().collect();
         outcome.not_started = refusals.first().cloned().unwrap_or_default();
     }
     Rehearsed {

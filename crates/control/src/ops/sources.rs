@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::governance::grants::is_named;
 use fleet::source::{self, Kind, Object};
+use itertools::Itertools;
 use otelconfig::family::check_name;
 use partition::control::{BUDGET_KEY, Documents};
 use partition::ledger::{now_ms, once};
@@ -126,12 +127,11 @@ pub(super) fn record_sync(tx: &mut Transaction<'_>, request: &ApplyRequest, outc
         applied_by: tx.actor.to_owned(),
         ..stored
     };
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    for outcome in outcomes {
-        *counts.entry(&outcome.change).or_default() += 1;
-    }
-    let counts = counts.iter().map(|(change, n)| format!("{n} {change}"));
-    let detail = with_commit(counts.collect::<Vec<_>>().join(", "), request);
+    let changes = outcomes.iter().map(|it| &it.change).sorted();
+    let mut counts = changes
+        .dedup_with_count()
+        .map(|(n, change)| format!("{n} {change}"));
+    let detail = with_commit(counts.join(", "), request);
     tx.save(&source, "source.apply", detail);
 }
 

@@ -405,15 +405,13 @@ impl Start<'_> {
         requested: &store::Revision,
     ) -> Result<store::Revision> {
         let documents = tx.documents;
-        let revision = match self.request.with_defaults && !self.request.baseline {
-            true => crate::revisions::compose::with_all_defaults(documents, requested),
-            false => crate::revisions::baseline::target(
-                documents,
-                requested,
-                self.request.baseline,
-                &self.preview.outlines,
-            ),
-        };
+        let revision = crate::revisions::baseline::target(
+            documents,
+            requested,
+            self.request.baseline,
+            self.request.with_defaults,
+            &self.preview.outlines,
+        );
         let revision = revision.map_err(preview::Error::from)?;
         if revision.hash != self.preview.revision.hash {
             return Err(Conflict::Family(revision.family).into());

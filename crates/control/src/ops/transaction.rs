@@ -105,11 +105,6 @@ pub fn with_reason(detail: String, reason: &str) -> String {
     }
 }
 
-pub(super) fn timestamp(ms: u64) -> String {
-    let at = std::time::UNIX_EPOCH + std::time::Duration::from_millis(ms);
-    humantime::format_rfc3339_seconds(at).to_string()
-}
-
 pub(super) trait Document: prost::Message + Sized {
     /// Its table, its key, and the version stored there. Version 0 means that it does not exist.
     fn locate(&self, documents: &Documents) -> (u8, Vec<u8>, u64);

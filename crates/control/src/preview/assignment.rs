@@ -17,7 +17,6 @@ use partition::client::Query;
 use partition::client::rollouts::WaveMatcher;
 use partition::control::{self, role};
 use partition::{Candidate, Partition};
-use state::inventory::List;
 
 /// Who is in which wave.
 pub struct Assignment {
@@ -220,7 +219,7 @@ fn check_dependencies(
     })?;
     rollout.check_pins(|role| {
         let index = revision.roles.iter().position(|r| r.name == role.name);
-        let members = || of_role(candidates, index.unwrap_or(usize::MAX));
+        let members = || super::members(candidates, index.unwrap_or(usize::MAX));
         match members().any(|c| c.unchanged) {
             true => 0,
             false => members().filter(|c| c.pinned).count() as u64,
@@ -308,13 +307,7 @@ fn planned(
 
 /// Members of a role that get something, as far as no pin holds them.
 fn changed(candidates: &[Vec<Candidate>], role: usize) -> impl Iterator<Item = &Candidate> {
-    let members = of_role(candidates, role);
-    members.filter(|c| !c.unchanged && !c.pinned)
-}
-
-fn of_role(candidates: &[Vec<Candidate>], role: usize) -> impl Iterator<Item = &Candidate> {
-    let all = candidates.iter().flatten();
-    all.filter(move |c| c.role.is_some_and(|index| index as usize == role))
+    super::members(candidates, role).filter(|c| !c.unchanged && !c.pinned)
 }
 
 /// Role index and wave of those that the replaced rollout has passed.
@@ -363,7 +356,7 @@ impl Query for InWaves {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let members = columns.lists.get(&self.0).into_iter().flat_map(List::iter);
+        let members = columns.members(&self.0);
         let members = members.filter(|(_, member)| self.1.contains(&(member.role, member.wave)));
         members.map(|(uid, _)| *uid).collect()
     }

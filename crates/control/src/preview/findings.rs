@@ -172,8 +172,7 @@ impl Inputs<'_> {
 
 /// One warning for each distinct check that this server cannot run.
 pub(crate) fn impossible_checks(cx: &Context, plan: &PlanSpec) -> Vec<Finding> {
-    let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
-    let checks = checks.filter(|spec| !spec.observe);
+    let checks = plan.checks().filter(|spec| !spec.observe);
     let message = |check: &Check| {
         let why = cx.check_runner.missing_option(check)?;
         Some(format!(

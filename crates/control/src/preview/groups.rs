@@ -6,6 +6,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use itertools::Itertools;
 use otelconfig::add::variables::Mask;
 use otelconfig::judge::consistency::{Consistency, compare};
 use otelconfig::read::host::Removal;
@@ -196,9 +197,13 @@ impl<'a> Comparer<'a> {
             let hash = reply.transpose().map_err(unread)?.flatten();
             self.earlier.extend(hash.map(|hash| ((at, query.0), hash)));
         }
-        for (reply, (at, query)) in self.cx.scatter(&bodies).into_iter().zip(bodies) {
-            self.fetched
-                .insert((at, query.0), reply.transpose().map_err(unread)?.flatten());
+        self.fetch_bodies(bodies)
+    }
+
+    fn fetch_bodies(&mut self, queries: Vec<(usize, GetBody)>) -> Result<(), Error> {
+        for (reply, (at, query)) in self.cx.scatter(&queries).into_iter().zip(queries) {
+            let body = reply.transpose().map_err(unread)?.flatten();
+            self.fetched.insert((at, query.0), body);
         }
         Ok(())
     }
@@ -316,12 +321,10 @@ impl<'a> Comparer<'a> {
                 cohort.examples.push((position, member.uid));
             }
         }
-        let mut cohorts: Vec<_> = cohorts
-            .into_iter()
-            .map(|((_, base), it)| (base, it))
-            .collect();
-        cohorts.sort_by_key(|(_, cohort)| cohort.examples.first().copied());
-        Ok(cohorts)
+        let cohorts = cohorts.into_iter().map(|((_, base), it)| (base, it));
+        Ok(cohorts
+            .sorted_by_key(|(_, it)| it.examples.first().copied())
+            .collect())
     }
 
     /// What an agent runs now: what it said it applied, unless it has drifted from that, else what it reports to run.

@@ -166,12 +166,7 @@ pub fn differences(before: &store::Preview, now: &store::Preview) -> Vec<String>
             before.revision, now.revision
         ));
     }
-    let fresh = |now: &[String], before: &[String]| {
-        now.iter()
-            .filter(|item| !before.contains(item))
-            .cloned()
-            .collect::<Vec<_>>()
-    };
+
     let groups = now
         .diff_groups
         .iter()
@@ -183,11 +178,11 @@ pub fn differences(before: &store::Preview, now: &store::Preview) -> Vec<String>
         ));
     }
     differences.extend(new_takeovers(&before.takeovers, &now.takeovers));
-    differences.extend(
-        fresh(&now.conflicts, &before.conflicts)
-            .into_iter()
-            .map(|c| format!("new role conflict: {c}")),
-    );
+    let conflicts = now
+        .conflicts
+        .iter()
+        .filter(|it| !before.conflicts.contains(it));
+    differences.extend(conflicts.map(|c| format!("new role conflict: {c}")));
     let (shown, members) = (before.members.len() as u64, now.members.len() as u64);
     let limit = reach_limit(shown);
     if members > limit {

@@ -20,17 +20,8 @@ const ABSENT: &str = "absent (left or lost), and updated after the last wave if 
 /// Everyone the revision touches, by partition, and how many of them do not report their components.
 ///
 /// The component matrix is part of it: agents whose build lacks what the config needs are left out by name.
-pub fn candidates(
-    cx: &Context,
-    family: &str,
-    precedence: i64,
-    revision: &store::Revision,
-) -> Found {
-    merge(cx.gather_each(&Candidates {
-        family: family.to_owned(),
-        precedence,
-        revision: revision.clone(),
-    }))
+pub fn candidates(cx: &Context, revision: &store::Revision) -> Found {
+    merge(cx.gather_each(&Candidates::of(revision)))
 }
 
 pub type Found = Result<(Vec<Vec<Candidate>>, u64), partition::ledger::Fatal>;
@@ -39,18 +30,9 @@ pub type Found = Result<(Vec<Vec<Candidate>>, u64), partition::ledger::Fatal>;
 pub fn ask_candidates<'a>(
     cx: &'a Context,
     batch: &'a Batch,
-    family: &str,
-    precedence: i64,
     revision: &store::Revision,
 ) -> impl FnOnce() -> Found + use<'a> {
-    let replies = batch.gather_each(
-        cx,
-        Candidates {
-            family: family.to_owned(),
-            precedence,
-            revision: revision.clone(),
-        },
-    );
+    let replies = batch.gather_each(cx, Candidates::of(revision));
     move || merge(replies())
 }
 
@@ -132,6 +114,16 @@ struct Candidates {
 
 partition::client::register!(Candidates, "candidates");
 
+impl Candidates {
+    fn of(revision: &store::Revision) -> Self {
+        Candidates {
+            family: revision.family.clone(),
+            precedence: revision.precedence,
+            revision: revision.clone(),
+        }
+    }
+}
+
 impl Query for Candidates {
     type Reply = Result<(Vec<Candidate>, u64), StoreError>;
 
@@ -154,10 +146,7 @@ pub fn lacking(cx: &Context, candidates: &[Vec<Candidate>]) -> Option<String> {
             }
         }
     }
-    let name = |(at, uid): Located| {
-        let row = cx.client(at).query(&GetRow(uid)).ok().flatten();
-        row.map_or_else(|| uid.to_string(), |row| row.name())
-    };
+    let name = |agent| agent_name(cx, agent);
     let groups = groups.into_iter().map(|(lacks, uids)| match uids[..] {
         [one] => format!("1 agent lacks {lacks}: {}", name(one)),
         _ => format!("{} agents lack {lacks}, e.g. {}", uids.len(), name(uids[0])),
@@ -172,6 +161,12 @@ fn block_text(groups: &[String]) -> Option<String> {
             groups.join("; ")
         )
     })
+}
+
+/// The agent's name, or its uid if its row cannot be read.
+pub(super) fn agent_name(cx: &Context, (at, uid): Located) -> String {
+    let row = cx.client(at).query(&GetRow(uid)).ok().flatten();
+    row.map_or_else(|| uid.to_string(), |row| row.name())
 }
 
 #[cfg(test)]

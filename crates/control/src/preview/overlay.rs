@@ -129,9 +129,7 @@ fn describe(documents: &Documents, overlay: &Overlay, version: u64) -> api::Over
 
 /// A first version and a removal have nothing to compare.
 fn compare_with_stable(documents: &Documents, name: &str, shown: &mut api::PreviewResponse) {
-    let stable = documents
-        .head(&shown.family)
-        .map_or(0, |it| it.value.stable);
+    let stable = documents.stable_number(&shown.family);
     let manifests =
         [stable, shown.revision].map(|it| manifest::overlay_manifest(documents, name, it));
     if let (1.., [Some(before), Some(after)]) = (stable, manifests) {

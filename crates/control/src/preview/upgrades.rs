@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use otelconfig::collector::Need;
 use otelconfig::read::redact::redact_text;
 use partition::client::Located;
-use partition::client::agents::GetRow;
 use primitives::selector::Version;
 use primitives::wording::plural;
 use proto::api::{Effect, EffectKind, FindingKind, PreviewResponse};
@@ -99,10 +98,7 @@ impl Inputs<'_> {
 
     /// Such as `12 agents (web-1, web-2, web-3, …)`.
     fn named(&self, agents: &[Located]) -> String {
-        let name = |(at, uid): &Located| {
-            let row = self.cx.client(*at).query(&GetRow(*uid)).ok().flatten();
-            row.map_or_else(|| uid.to_string(), |row| row.name())
-        };
+        let name = |agent: &Located| super::matrix::agent_name(self.cx, *agent);
         let mut names: Vec<String> = agents.iter().take(EXAMPLES).map(name).collect();
         names.extend((agents.len() > EXAMPLES).then(|| "…".to_owned()));
         let count = plural(agents.len() as u64, "agent");

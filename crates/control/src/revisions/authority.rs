@@ -130,14 +130,10 @@ impl<'a> Change<'a> {
     /// A family's agent gets a revision outside any rollout. That revision has passed a rollout of its own family, so it
     /// needs approvals only if that is another family.
     pub fn of_move(documents: &Documents, from: &'a str, to: &'a store::Revision) -> Self {
-        let revision = documents.original(to);
-        let given = revision.given.iter();
-        let valid = given.filter(|it| it.revision == revision.hash && it.by != revision.author);
-        let approvers: BTreeSet<_> = valid.map(|it| &it.by).collect();
         Change {
             family: from,
             content: Some(to),
-            approvals: u32::try_from(approvers.len()).unwrap_or(u32::MAX),
+            approvals: state::control::count_approvers(documents.original(to)),
             exempt: Exempt {
                 approvals: to.family == from,
                 ..Exempt::default()

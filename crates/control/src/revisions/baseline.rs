@@ -21,12 +21,18 @@ use crate::documents::lookup;
 pub(crate) type Outlines = BTreeMap<String, Option<String>>;
 
 /// What a rollout of the revision, or of its baselines, delivers. The result may not be stored yet.
+///
+/// With `with_defaults`, the revision also gets the defaults that it lacks. A baseline never does.
 pub(crate) fn target(
     documents: &Documents,
     requested: &store::Revision,
     baseline: bool,
+    with_defaults: bool,
     outlines: &Outlines,
 ) -> Result<store::Revision, ComposeError> {
+    if with_defaults && !baseline {
+        return super::compose::with_all_defaults(documents, requested);
+    }
     if !baseline || requested.baseline_of != 0 {
         return deliverable(documents, requested);
     }

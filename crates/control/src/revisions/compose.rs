@@ -261,11 +261,9 @@ fn with_overlays(
 pub(crate) fn escape(documents: &Documents, family: &str, next: &[Role]) -> Option<api::Finding> {
     let stable = documents.stable_revision(family)?;
     // A detour through the baseline must not hide that a pipeline was renamed.
-    let left = documents
-        .revisions
-        .get(&(family.to_owned(), stable.baseline_of));
+    let left = documents.numbered(family, stable.baseline_of);
     let left = left.map(|it| store::Revision {
-        roles: it.value.roles.clone(),
+        roles: it.roles.clone(),
         ..stable.clone()
     });
     let stable = left.as_ref().unwrap_or(stable);

@@ -107,7 +107,7 @@ impl<'d> ParentProgress<'d> {
     pub fn keeps_version(&self, family: &OverlayFamily) -> bool {
         let name = &self.parent.family;
         let to = self.parent.to;
-        let stable = self.documents.head(name).map_or(0, |it| it.value.stable);
+        let stable = self.documents.stable_number(name);
         let adopted = self.documents.adopted(&family.family, name);
         stable != to
             && self.is_equivalent(stable, to)
@@ -215,11 +215,10 @@ impl<'d> ParentProgress<'d> {
             let rollouts = self.documents.of_family(name).map(|it| &*it.value);
             let completed = rollouts.filter(|it| rollout_state(it.state()) == State::Completed);
             let numbers = completed.flat_map(|it| [it.from, it.to]);
-            let mut revisions =
-                numbers.flat_map(|at| self.documents.revisions.get(&(name.clone(), at)));
+            let mut revisions = numbers.flat_map(|at| self.documents.numbered(name, at));
             revisions.any(|it| {
-                lookup::was_active(&it.value)
-                    && self.is_equivalent(version_in(&it.value, &self.parent.family), wanted)
+                lookup::was_active(it)
+                    && self.is_equivalent(version_in(it, &self.parent.family), wanted)
             })
         };
         self.parent.roll_back.is_some() || self.parent.back && has_run()

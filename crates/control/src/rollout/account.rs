@@ -91,12 +91,8 @@ impl Query for CountSent {
     fn run(&self, partition: &Partition) -> u64 {
         let columns = partition.index().read();
         let usages = partition.usages();
-        let members = columns
-            .lists
-            .get(&self.rollout)
-            .into_iter()
-            .flat_map(|it| it.iter());
-        members
+        columns
+            .members(&self.rollout)
             .filter_map(|(uid, _)| usages.series(*uid))
             .fold(0, |sum, it| {
                 it.sent_since(self.since_ms).saturating_add(sum)

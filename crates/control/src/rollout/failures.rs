@@ -216,7 +216,7 @@ pub(crate) fn same_roles(
     number: u64,
     other: u64,
 ) -> Vec<String> {
-    let revision = |number| Some(&*documents.revisions.get(&(family.to_owned(), number))?.value);
+    let revision = |number| documents.numbered(family, number);
     let Some((one, other)) = revision(number).zip(revision(other)) else {
         return vec![];
     };

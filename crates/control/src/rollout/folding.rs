@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
+use itertools::Itertools;
 use proto::store::ErrorGroup;
 use state::catalog::fold;
 
@@ -31,7 +32,8 @@ pub fn error_groups(members: &[MemberView]) -> Vec<ErrorGroup> {
         }
     }
 
-    let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
     groups
+        .into_values()
+        .sorted_by_key(|group| std::cmp::Reverse(group.agents))
+        .collect()
 }

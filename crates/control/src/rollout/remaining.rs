@@ -142,11 +142,8 @@ fn revisions(
     rollout: &store::Rollout,
     numbers: Vec<u64>,
 ) -> Vec<store::Revision> {
-    let revision = |number| documents.revisions.get(&(rollout.family.clone(), number));
-    let revisions = numbers.into_iter().filter_map(revision);
-    revisions
-        .map(|it| store::Revision::clone(&it.value))
-        .collect()
+    let revision = |number| documents.numbered(&rollout.family, number);
+    numbers.into_iter().filter_map(revision).cloned().collect()
 }
 
 fn deliveries(revisions: &[store::Revision]) -> BTreeSet<Digest> {

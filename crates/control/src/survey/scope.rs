@@ -272,12 +272,7 @@ fn revisions<'d>(
         .filter(|pin| pin.value.family == head.name);
     let pinned: BTreeSet<u64> = pins.map(|pin| pin.value.revision).collect();
     let pinned = pinned.into_iter().map(|number| (Stage::Pinned, number));
-    let stored = |(stage, number)| {
-        Some((
-            stage,
-            &*documents.revisions.get(&(head.name.clone(), number))?.value,
-        ))
-    };
+    let stored = |(stage, number)| Some((stage, documents.numbered(&head.name, number)?));
     [(Stage::Stable, head.stable)]
         .into_iter()
         .chain(target)

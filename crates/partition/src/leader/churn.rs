@@ -99,11 +99,7 @@ impl Partition {
     pub fn has_departures(&self, rollout: &store::Rollout) -> bool {
         let columns = self.index.read();
         let mut rows = columns.rising();
-        let mut members = columns
-            .lists
-            .get(&rollout.id)
-            .into_iter()
-            .flat_map(|list| list.iter());
+        let mut members = columns.members(&rollout.id);
         let is_silent = |row: &Row| {
             let offer = row.delivery.as_deref();
             row.link != Link::Connected || offer.is_some_and(|it| it.state == State::NoAnswer)

@@ -16,7 +16,7 @@ pub mod storage;
 pub mod tokens;
 pub mod variables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::desired_state::{Epoch, RevisionNumber};
@@ -111,6 +111,14 @@ pub fn is_draft(revision: &store::Revision) -> bool {
         store::RevisionState::Unspecified | store::RevisionState::Draft
     );
     unchecked && revision.rejected.is_empty()
+}
+
+/// How many operators other than its author have approved the revision's content, with any plan.
+pub fn count_approvers(revision: &store::Revision) -> u32 {
+    let given = revision.given.iter();
+    let valid = given.filter(|it| it.revision == revision.hash && it.by != revision.author);
+    let approvers: BTreeSet<_> = valid.map(|it| &it.by).collect();
+    u32::try_from(approvers.len()).unwrap_or(u32::MAX)
 }
 
 /// Tables of which [`Documents`] are made.
@@ -377,10 +385,7 @@ impl Documents {
 
     /// A stored rollout in the domain's types, with the order of its target revision.
     pub fn domain(&self, stored: &store::Rollout) -> fleet::rollout::Rollout {
-        let revision = |number| {
-            let found = self.revisions.get(&(stored.family.clone(), number));
-            found.map(|revision| &*revision.value)
-        };
+        let revision = |number| self.numbered(&stored.family, number);
         let left = revision(stored.from).filter(|_| stored.back);
         let mut order = revision(stored.to)
             .map(|to| order(to, left))

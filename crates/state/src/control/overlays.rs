@@ -77,8 +77,17 @@ impl Documents {
 
     /// `None` if the family is not active.
     pub fn stable_revision(&self, family: &str) -> Option<&store::Revision> {
-        let stable = self.families.get(family)?.value.stable;
-        Some(&self.revisions.get(&(family.to_owned(), stable))?.value)
+        self.numbered(family, self.families.get(family)?.value.stable)
+    }
+
+    /// The revision with exactly this number. Unlike in [`Documents::revision`], 0 names none.
+    pub fn numbered(&self, family: &str, number: u64) -> Option<&store::Revision> {
+        Some(&self.revisions.get(&(family.to_owned(), number))?.value)
+    }
+
+    /// The number of the stable revision of a family or of `overlay/NAME`. 0 if there is none.
+    pub fn stable_number(&self, name: &str) -> u64 {
+        self.head(name).map_or(0, |it| it.value.stable)
     }
 
     /// The version of an overlay in a family's stable revision; 0: none.
@@ -140,8 +149,8 @@ impl Documents {
     /// The revision that a team applied. It holds the approvals and the rejection of those composed from it.
     pub fn original<'r>(&'r self, revision: &'r store::Revision) -> &'r store::Revision {
         let original = revision.composition.as_ref().map_or(0, |it| it.original);
-        let found = self.revisions.get(&(revision.family.clone(), original));
-        found.map_or(revision, |doc| &doc.value)
+        self.numbered(&revision.family, original)
+            .unwrap_or(revision)
     }
 
     /// By name.

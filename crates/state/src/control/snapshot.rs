@@ -254,22 +254,10 @@ fn approvals(
         .filter(|pin| !pin.ended && pin.uid.is_empty() && pin.family == family.name)
         .map(|pin| pin.revision);
     let given = |number| {
-        let revision = &documents
-            .revisions
-            .get(&(family.name.clone(), number))?
-            .value;
+        let revision = documents.numbered(&family.name, number)?;
         let revision = documents.original(revision);
-        let valid = revision
-            .given
-            .iter()
-            .filter(|a| a.revision == revision.hash && a.by != revision.author);
-        let approvers = valid.map(|a| &a.by).collect::<BTreeSet<_>>().len();
         // A revision that runs with fewer than it requires was started by an admin with --break-glass.
-        Some(
-            revision
-                .approvals
-                .max(u32::try_from(approvers).unwrap_or(u32::MAX)),
-        )
+        Some(revision.approvals.max(super::count_approvers(revision)))
     };
     Approvals {
         required: documents.asked_for(&family.name),

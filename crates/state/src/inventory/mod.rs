@@ -295,6 +295,11 @@ impl Columns {
             .chain(self.absent.get(rollout))
     }
 
+    /// A rollout's members, in uid order.
+    pub fn members(&self, rollout: &str) -> impl Iterator<Item = (&Uid, &Member)> + use<'_> {
+        self.lists.get(rollout).into_iter().flat_map(List::iter)
+    }
+
     /// Component lists that no agent names any more. Whoever names one again is asked for it again.
     fn forget_components(&mut self) {
         let builds = self.rows.values().filter_map(|row| row.build.as_ref());

@@ -444,6 +444,12 @@ impl Row {
         self.delivery.as_ref().map(|d| (&*d.family, &*d.role))
     }
 
+    /// When the agent converged or, if it has not, when it was offered what it runs.
+    pub fn applied_ms(&self) -> u64 {
+        let delivery = self.delivery.as_ref();
+        delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms))
+    }
+
     /// Whose it is, and what a person has said last about that.
     pub fn ownership(&self) -> Ownership<'_> {
         Ownership {

@@ -1,5 +1,6 @@
 //! Merges a message into an agent's record. An absent field is unchanged, and timestamps and ordering are not changes.
 
+use itertools::Itertools;
 use otelconfig::add::variables::Mask;
 use otelconfig::read::redact::redact_text;
 use primitives::digest::Digest;
@@ -388,14 +389,7 @@ fn text(value: Option<&opamp::AnyValue>) -> String {
         Some(any_value::Value::DoubleValue(d)) => d.to_string(),
         Some(any_value::Value::BytesValue(b)) => hex::encode(b),
         Some(any_value::Value::ArrayValue(a)) => {
-            format!(
-                "[{}]",
-                a.values
-                    .iter()
-                    .map(|v| text(Some(v)))
-                    .collect::<Vec<_>>()
-                    .join(",")
-            )
+            format!("[{}]", a.values.iter().map(|v| text(Some(v))).join(","))
         }
         Some(any_value::Value::KvlistValue(l)) => {
             format!(
@@ -403,7 +397,6 @@ fn text(value: Option<&opamp::AnyValue>) -> String {
                 l.values
                     .iter()
                     .map(|kv| format!("{}={}", kv.key, text(kv.value.as_ref())))
-                    .collect::<Vec<_>>()
                     .join(",")
             )
         }

@@ -45,7 +45,7 @@ pub(super) fn build(
     family: &store::Family,
     revision: &store::Revision,
 ) -> Result<Lists, Error> {
-    let found = preview::candidates(cx, &stored.family, revision.precedence, revision);
+    let found = preview::candidates(cx, revision);
     let (mut candidates, _) = found.map_err(Error::Unreadable)?;
     let accepted = tokens::accepted(&cx.control.read(), &stored.family);
     for of_partition in &mut candidates {

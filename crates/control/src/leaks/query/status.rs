@@ -229,11 +229,7 @@ impl Reader<'_> {
     fn reporting(&self, agent: &Counted<'_>, family: &str) -> Reporting {
         let process = agent.series.and_then(|it| current_process(agent.row, it));
         let Some((series, process)) = agent.series.zip(process) else {
-            let applied_ms = agent
-                .row
-                .delivery
-                .as_ref()
-                .map_or(0, |it| it.converged_ms.max(it.offered_ms));
+            let applied_ms = agent.row.applied_ms();
             let since_ms = applied_ms
                 .max(agent.row.first_seen_ms)
                 .max(self.partition.usage_since_ms());

@@ -53,10 +53,7 @@ fn guarded(documents: &Documents, caller: &dyn Caller, family: &store::Family) -
     let mut numbers = vec![family.stable, documents.target(family, "")];
     numbers.dedup();
     let guard = |number| {
-        let revision = &documents
-            .revisions
-            .get(&(family.name.clone(), number))?
-            .value;
+        let revision = documents.numbered(&family.name, number)?;
         let approvals = revision.approvals.max(documents.asked_for(&family.name));
         let role = |role: &store::Role| (role.name.clone(), Selector::from_stored(&role.selector));
         (approvals > 0).then(|| Guarded {

@@ -17,7 +17,7 @@ use proto::store;
 use super::super::changes::Written;
 use super::super::returns::{Destination, destinations};
 use super::super::{Error, located};
-use super::{Base, Comparer, Delivered, addresses, unread};
+use super::{Base, Comparer, Delivered, addresses};
 use crate::context::Context;
 use crate::survey::restart_risks::{HostConfigs, RestartRisks, RoleName};
 
@@ -226,13 +226,7 @@ impl Comparer<'_> {
             .iter()
             .flat_map(|(at, all)| addresses(all).map(|it| (*at, it)));
         let missing = bodies.filter(|it| !self.fetched.contains_key(it));
-        let queries: Vec<_> = missing
-            .map(|(at, address)| (at, GetBody(address)))
-            .collect();
-        for (reply, (at, query)) in self.cx.scatter(&queries).into_iter().zip(queries) {
-            self.fetched
-                .insert((at, query.0), reply.transpose().map_err(unread)?.flatten());
-        }
-        Ok(())
+        let queries = missing.map(|(at, address)| (at, GetBody(address)));
+        self.fetch_bodies(queries.collect())
     }
 }

@@ -112,13 +112,7 @@ pub(super) fn candidates<'a>(
     if !plan.interleave && plan.waves.iter().enumerate().all(fits_any) {
         return None;
     }
-    Some(ask_candidates(
-        cx,
-        batch,
-        &revision.family,
-        revision.precedence,
-        revision,
-    ))
+    Some(ask_candidates(cx, batch, revision))
 }
 
 /// `revisions` are the composed ones, by family.

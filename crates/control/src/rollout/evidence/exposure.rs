@@ -73,12 +73,9 @@ pub(super) fn members(
 /// The updated members that do not run just what they were sent, or that the evidence names. Most passes judge no config.
 fn suspects(partition: &Partition, rollout: &store::Rollout, matches: &Matches) -> BTreeSet<Uid> {
     let columns = partition.index().read();
-    let members = columns
-        .lists
-        .get(&rollout.id)
-        .into_iter()
-        .flat_map(|it| it.iter());
-    let rows = members.filter_map(|(uid, _)| columns.row(uid));
+    let rows = columns
+        .members(&rollout.id)
+        .filter_map(|(uid, _)| columns.row(uid));
     rows.filter(|row| {
         row.delivery.as_ref().is_some_and(|it| {
             (matches!(it.effective, Match::No | Match::More) || matches.is_exposed(row.uid))

@@ -42,9 +42,7 @@ pub(super) fn gated(
     let others = documents.masking(revision).into_iter();
     let others = others.filter(|(used, _)| qualified(&used.name) != parent);
     let gated = |(used, counter): (&store::OverlayUse, u32)| {
-        let stable = documents
-            .head(&qualified(&used.name))
-            .map_or(0, |it| it.value.stable);
+        let stable = documents.stable_number(&qualified(&used.name));
         let spec = documents.overlay_spec(&used.name, stable);
         let all = spec.map_or(vec![], |it| exceptions(&it.exceptions));
         exception::of_family(&all, &revision.family, now_ms())
@@ -93,11 +91,7 @@ impl Query for CountMemberLeaks {
         let columns = partition.index().read();
         let usages = partition.usages();
         let members = columns
-            .lists
-            .get(&rollout.id)
-            .into_iter()
-            .flat_map(|it| it.iter());
-        let members = members
+            .members(&rollout.id)
             .filter(|(_, it)| (it.role, it.wave, it.unchanged) == (self.role.0, self.wave, false));
         let mut leaks = Leaks::default();
         for (uid, member) in members {
@@ -121,7 +115,7 @@ impl Query for CountMemberLeaks {
                 _ => continue,
             };
 
-            let applied_ms = delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms));
+            let applied_ms = row.map_or(0, Row::applied_ms);
             let due_ms = applied_ms.max(self.watched_ms) + first_sample_ms(self.interval_ms);
             let gated = || self.gated.iter().filter(|it| self.applies(it, row));
             let spans = matches

@@ -7,6 +7,7 @@ use fleet::evidence::{Agent, Baseline, Mean, Progress, known_losses, running_sin
 use fleet::flows::address::{ADDRESSES, declared};
 use fleet::usage::components::COMPONENTS_MAX;
 use fleet::usage::episodes::Episodes;
+use itertools::Itertools;
 use primitives::selector::Facts;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -67,12 +68,6 @@ pub(super) fn converged_ms(row: &Row) -> u64 {
         .map_or(0, |delivery| delivery.converged_ms)
 }
 
-/// When the agent converged or, if it has not, when it was offered what it runs.
-fn applied_ms(row: &Row) -> u64 {
-    let delivery = row.delivery.as_ref();
-    delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms))
-}
-
 /// What a sample needs of a member's row, so that the rows can be unlocked before its usage is read.
 #[derive(Clone, Copy)]
 struct ChosenMember {
@@ -120,12 +115,8 @@ impl Query for ChooseSample {
         };
         let chosen: Vec<ChosenMember> = {
             let columns = partition.index().read();
-            let members = columns
-                .lists
-                .get(&self.rollout)
-                .into_iter()
-                .flat_map(|list| list.iter());
-            let mut ranked: Vec<(u64, Uid)> = members
+            let mut ranked: Vec<(u64, Uid)> = columns
+                .members(&self.rollout)
                 .filter(|(_, member)| {
                     member.role == self.role
                         && self.waves.contains(&member.wave)
@@ -191,7 +182,7 @@ impl Query for ReadSample {
                         applied_ms,
                     };
 
-                    let running = || running_from(applied_ms(row));
+                    let running = || running_from(row.applied_ms());
                     match (self.wave, scan.bucket(row, member, true)) {
                         (None, _) => running(),
                         (Some(wave), _) if wave != member.wave => Progress::Gone,
@@ -304,16 +295,8 @@ fn described(partition: &Partition, uid: Uid) -> store::SampledAgent {
         .map(|it| it.running)
         .unwrap_or_default();
 
-    let mut exporters = Vec::from_iter(
-        running
-            .ends
-            .exporters
-            .iter()
-            .take(COMPONENTS_MAX)
-            .map(|it| it.0.id.clone()),
-    );
-
-    exporters.dedup();
+    let exporters = running.ends.exporters.iter().take(COMPONENTS_MAX);
+    let exporters = exporters.map(|it| it.0.id.clone()).dedup().collect();
     let columns = partition.index().read();
     let fact = |key: &str| columns.row(&uid)?.get(key);
     store::SampledAgent {

@@ -2,6 +2,7 @@
 
 use fleet::desired_state::{Desired, Reason};
 use fleet::offer::{Failure, failure_of};
+use itertools::Itertools;
 use primitives::wording::plural;
 use proto::api::LossKind;
 use proto::store::{self, Link};
@@ -10,7 +11,6 @@ use super::Evaluator;
 use super::delivery::APPLY_RESTART_MS;
 use crate::account;
 use crate::inventory::accounts::Accounting;
-use crate::partition::merge::transition;
 
 /// How long a collector may take to stop after a restart command, which its Supervisor does not confirm.
 const STOP_MS: u64 = 30_000;
@@ -71,8 +71,8 @@ impl Evaluator<'_> {
         let was_stated = !account::take_back_absence(account).is_empty();
         let stranded = account::strand(account, &backlog, left_ms);
         if !was_stated {
-            let summaries = Vec::from_iter(stranded.iter().map(account::describe));
-            self.report_queues("data stranded", "queue.strand", summaries.join("; "));
+            let summary = stranded.iter().map(account::describe).join("; ");
+            self.report_queues("data stranded", "queue.strand", summary);
         }
     }
 
@@ -97,8 +97,7 @@ impl Evaluator<'_> {
 
     /// In the agent's history and in the audit log.
     fn report_queues(&mut self, event: &str, action: &str, detail: String) {
-        let entry = transition(self.ctx.now_ms, event, "", "", &detail);
-        self.merged.transitions.push(entry);
+        self.note_transition(event, "", "", &detail);
         self.audit("agent", action, detail);
     }
 

@@ -5,7 +5,6 @@ use fleet::desired_state::{Desired, Reason};
 
 use super::Evaluator;
 use crate::inventory::{is_healthy, state};
-use crate::partition::merge::transition;
 
 impl Evaluator<'_> {
     /// `None`: make the offer. Otherwise, whether the decision is still pending.
@@ -35,13 +34,7 @@ impl Evaluator<'_> {
                 let detail = format!(
                     "rollout {rollout} was rolled back; the agent still runs its earlier config"
                 );
-                self.merged.transitions.push(transition(
-                    self.ctx.now_ms,
-                    "config kept",
-                    "",
-                    "unassigned",
-                    &detail,
-                ));
+                self.note_transition("config kept", "", "unassigned", &detail);
                 self.audit("partition", "config.kept", detail);
                 Some(false)
             }

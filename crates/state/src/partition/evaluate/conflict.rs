@@ -6,7 +6,6 @@ use proto::store;
 
 use super::Evaluator;
 use crate::inventory::last_full_report;
-use crate::partition::merge::transition;
 
 impl Evaluator<'_> {
     /// Whether a restore has left this agent's record unconfirmed or in conflict.
@@ -53,9 +52,7 @@ impl Evaluator<'_> {
             ),
         };
         self.audit("partition", action, detail.clone());
-        self.merged
-            .transitions
-            .push(transition(self.ctx.now_ms, kind, "", "", &detail));
+        self.note_transition(kind, "", "", &detail);
     }
 }
 

@@ -14,7 +14,7 @@ use crate::control::digest;
 use crate::inventory::upgrade::{awaits_package, waiting_since_ms};
 use crate::inventory::{is_healthy, reported, state, state_name, stored_state, stored_state_name};
 use crate::partition::liveness::receipt_of;
-use crate::partition::merge::{cut, transition};
+use crate::partition::merge::cut;
 
 /// A restart within this time after a restart command is attributed to the command.
 const ORDERED_RESTART_MS: u64 = 120_000;
@@ -118,9 +118,7 @@ impl Evaluator<'_> {
             }
             _ => return,
         };
-        self.merged
-            .transitions
-            .push(transition(now, kind, from, to, "by its effective config"));
+        self.note_transition(kind, from, to, "by its effective config");
     }
 
     pub(super) fn last_offer(&self) -> Option<offer::Offer> {
@@ -219,13 +217,12 @@ impl Evaluator<'_> {
 
     fn note_state(&mut self, before: DeliveryState, next: State, short: String, error: &str) {
         let kind = state_name(next);
-        self.merged.transitions.push(transition(
-            self.ctx.now_ms,
+        self.note_transition(
             kind,
             stored_state_name(before),
             kind,
             &format!("{short} {error}"),
-        ));
+        );
         let detail = if error.is_empty() {
             short
         } else {
@@ -337,8 +334,7 @@ impl Evaluator<'_> {
             "{hash} {family}/{role} r{revision}{}",
             if self.is_reoffer { REOFFER_SUFFIX } else { "" }
         );
-        let event = transition(self.ctx.now_ms, kind, "", kind, &detail);
-        self.merged.transitions.push(event);
+        self.note_transition(kind, "", kind, &detail);
     }
 
     /// Identifies a report without a message, so that its retry gets the same offer. Otherwise empty.

@@ -7,7 +7,7 @@ use proto::uid::Uid;
 use super::{Evaluation, Evaluator, SERVER_CAPABILITIES};
 use crate::inventory::upgrade::awaits_package;
 use crate::ledger::{entry, put, put_any, table};
-use crate::partition::merge::{link_name, transition};
+use crate::partition::merge::link_name;
 
 impl Evaluator<'_> {
     /// Whether the message names a component list that no agent has sent yet.
@@ -127,13 +127,12 @@ impl Evaluator<'_> {
         {
             self.agent.alias_of = new_uid.as_bytes().to_vec();
             if self.agent.link() != Link::Left {
-                self.merged.transitions.push(transition(
-                    self.ctx.now_ms,
+                self.note_transition(
                     "left",
                     link_name(self.agent.link()),
                     "left",
                     &format!("goes by {new_uid}"),
-                ));
+                );
             }
             self.agent.link = Link::Left.into();
         }

@@ -404,8 +404,7 @@ impl<'a> Evaluator<'a> {
     fn recover_skipped(&mut self, skipped: u64) {
         self.asks_full |= !self.got_full_state;
         let detail = format!("{skipped} changes came faster than they are written down");
-        let event = transition(self.ctx.now_ms, "changes skipped", "", "", &detail);
-        self.merged.transitions.push(event);
+        self.note_transition("changes skipped", "", "", &detail);
     }
 
     fn mark_duplicate(&mut self) {
@@ -416,8 +415,7 @@ impl<'a> Evaluator<'a> {
             report.peer
         );
         self.audit("partition", "agent.duplicate", detail);
-        let event = transition(self.ctx.now_ms, "duplicate uid", "", "", &report.peer);
-        self.merged.transitions.push(event);
+        self.note_transition("duplicate uid", "", "", &report.peer);
         self.reassign_duplicate();
     }
 
@@ -502,13 +500,12 @@ impl<'a> Evaluator<'a> {
         if before == now {
             return;
         }
-        self.merged.transitions.push(transition(
-            self.ctx.now_ms,
+        self.note_transition(
             link_name(now),
             link_name(before),
             link_name(now),
             &self.report.peer,
-        ));
+        );
         self.agent.link = now.into();
         self.agent.link_since_ms = self.ctx.now_ms;
     }
@@ -564,6 +561,12 @@ impl<'a> Evaluator<'a> {
         let object = format!("agent/{}", self.uid);
         let act = act(actor, action, object, detail, self.ctx.now_ms);
         self.events.push(act);
+    }
+
+    /// Adds to the agent's history.
+    fn note_transition(&mut self, kind: &str, from: &str, to: &str, detail: &str) {
+        let event = transition(self.ctx.now_ms, kind, from, to, detail);
+        self.merged.transitions.push(event);
     }
 }
 

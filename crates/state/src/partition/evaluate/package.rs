@@ -25,7 +25,7 @@ use super::startup::STARTUP_TIMEOUT_MS;
 use crate::control::digest;
 use crate::inventory::RecordFacts;
 use crate::inventory::upgrade::{accepts_packages, awaits_package, installed, status_of_offer};
-use crate::partition::merge::{cut, transition};
+use crate::partition::merge::cut;
 
 /// An interrupted install is offered again once, so that a package which restarts its Supervisor cannot loop.
 const OFFERS_MAX: u32 = 2;
@@ -344,8 +344,7 @@ impl Evaluator<'_> {
         let before = self.before.and_then(|it| it.package.as_deref());
         let mut before = before.cloned().unwrap_or_default();
         if !status.error.is_empty() && status.error != before.error {
-            let event = transition(self.ctx.now_ms, "download failed", "", "", &status.error);
-            self.merged.transitions.push(event);
+            self.note_transition("download failed", "", "", &status.error);
             if let Some(delivery) = &mut self.agent.delivery {
                 delivery.error = cut(&install_error(delivery, &status.error), 1024);
             }
@@ -421,8 +420,7 @@ impl Evaluator<'_> {
     }
 
     fn note_package(&mut self, action: &str, kind: &str, detail: String) {
-        let event = transition(self.ctx.now_ms, kind, "", "", &detail);
-        self.merged.transitions.push(event);
+        self.note_transition(kind, "", "", &detail);
         self.audit("partition", action, detail);
     }
 }
