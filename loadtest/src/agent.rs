@@ -86,7 +86,9 @@ impl SimAgent {
     pub fn step(&mut self, event: Event, now: Duration) -> Vec<Effect> {
         let mut out = Vec::new();
         match (&mut self.deferred, event) {
-            (Some(_), Event::Timer(Timer::Wake)) => self.wake(now, &mut out),
+            (Some(_), Event::Timer(Timer::Wake) | Event::Order(Order::Wake)) => {
+                self.wake(now, &mut out)
+            }
             (Some(_), Event::Order(order @ Order::Restart)) => {
                 self.deferred = None;
                 out.push(Effect::Suspended(false));
@@ -225,6 +227,7 @@ impl SimAgent {
             Order::FailComponent { component, error } => self.component_fails(component, error),
             Order::Recover => self.collector_recovers(),
             Order::Sleep(length) => self.sleep(length, out),
+            Order::Wake => {}
             Order::Disconnect(length) => self.disconnect(length, out),
             Order::Restart => {
                 self.client = Client::new(self.identity.seed, self.options.interval);

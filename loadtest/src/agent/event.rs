@@ -47,6 +47,8 @@ pub enum Order {
     Recover,
     /// The machine is suspended for so long.
     Sleep(Duration),
+    /// A suspended machine resumes early.
+    Wake,
     /// The network is gone for so long. The agent makes contact as soon as it is back, without a backoff.
     Disconnect(Duration),
     /// The supervisor's process is killed and started: number 0, full state, only the disk remains.

@@ -161,6 +161,11 @@ impl AgentHandle {
         self.order(Order::Sleep(length)).await;
     }
 
+    /// Ends a [`Self::sleep`] early.
+    pub async fn wake(&self) {
+        self.order(Order::Wake).await;
+    }
+
     /// The supervisor is killed and started again.
     pub async fn restart(&self) {
         self.order(Order::Restart).await;

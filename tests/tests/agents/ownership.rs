@@ -600,12 +600,11 @@ async fn a_word_that_lets_an_agent_go_is_over_once_nobody_claims_it_any_more() {
     scene.state("special", "completed").await;
 
     // All of it is said while it sleeps. It polls: nothing waits for it in a socket.
-    let asleep = Duration::from_secs(6);
-    scene.fleet.agent(2).sleep(asleep).await;
+    scene.fleet.agent(2).sleep(Duration::from_secs(600)).await;
     scene.cli.ok(&["agents", "label", &uid(2), "team=special"]);
     scene.cli.ok(&["agents", "owner", &uid(2), "--accept"]);
     scene.cli.ok(&["agents", "label", &uid(2), "team-"]);
-    tokio::time::sleep(asleep).await; // it wakes by time
+    scene.fleet.agent(2).wake().await;
     scene.several_polls().await;
     scene.cli.ok(&["agents", "label", &uid(2), "team=special"]);
     scene.several_polls().await;

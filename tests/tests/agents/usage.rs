@@ -17,6 +17,7 @@ use serde_json::Value;
 use system_tests::cli::Cli;
 use system_tests::cluster::Cluster;
 use system_tests::manifest::{config, family, plan, role};
+use system_tests::process::{Signal, signal};
 use system_tests::raw::{Http, Script, effective};
 use system_tests::scene::Scene;
 use system_tests::server::{Server, get, serve_that_refuses};
@@ -452,27 +453,35 @@ async fn usage_survives_the_loss_of_the_control_leader() {
     let gateways = cluster.described().gateways;
     let mut http = Http::connect(gateways[0].opamp).await;
     let agent = enrol(&mut http, "web").await;
-    // A follower drops the samples of an agent until it has applied the registration.
     let start = unix_time();
     usage(gateways[1].api, &agent, 0).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+
+    // A follower drops the samples of an agent until it has applied the registration.
+    eventually(SOON, "every replica to catch up", async || {
+        let groups = cluster.view().await.map_err(|it| it.to_string())?.groups;
+        let is_applied = groups.iter().all(|group| {
+            let mut replicas = group.replicas.iter();
+            group.leader != 0 && replicas.all(|it| it.applied >= group.last_log)
+        });
+        holds(is_applied, groups)
+    })
+    .await;
     let mut collector = collector(&agent, start);
     let minute = |n: u32| start + Duration::from_secs(60) * n;
     export(&mut http, &mut collector, minute(1)).await;
     let before = usage(gateways[1].api, &agent, 1).await.history;
 
+    // A frozen process neither answers nor closes its connections. With two of them, no leader can be elected.
     let leader = cluster.leader("control", SOON).await;
-    // A frozen process neither answers nor closes its connections.
-    let pid = rustix::process::Pid::from_raw(leader.cast_signed()).unwrap();
-    rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
+    let mut nodes = cluster.described().nodes.into_iter().map(|node| node.pid);
+    let follower = nodes.find(|pid| *pid != leader).unwrap();
     let mut other = Http::connect(gateways[1].opamp).await;
-    let during = tokio::time::timeout(
-        Duration::from_secs(2),
-        export(&mut other, &mut collector, minute(2)),
-    );
-    let during = during.await;
+    assert!(signal(leader, Signal::STOP) && signal(follower, Signal::STOP));
+    let during = tokio::time::timeout(SOON, export(&mut other, &mut collector, minute(2))).await;
+    assert!(signal(follower, Signal::CONT));
     let after = usage(gateways[1].api, &agent, 2).await.history;
-    rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
+    assert!(signal(leader, Signal::CONT));
+
     during.expect("an export is answered without a leader");
     assert_eq!(after[0].accepted, before[0].accepted);
     assert_eq!(after[1].started_ms, after[0].started_ms);
