@@ -115,27 +115,6 @@ pub fn split(budget: u64, demand: &BTreeMap<Partition, u64>) -> BTreeMap<Partiti
     quotas
 }
 
-/// The next quotas on the way from those that partitions have accepted to a new division. A giver is lowered first; a
-/// taker gets only what givers have accepted to lose, so that all quotas together never exceed the budget.
-pub fn hand_over(
-    accepted: &BTreeMap<Partition, u64>,
-    target: &BTreeMap<Partition, u64>,
-) -> BTreeMap<Partition, u64> {
-    let of = |quotas: &BTreeMap<Partition, u64>, p: &Partition| quotas.get(p).copied().unwrap_or(0);
-    let budget: u64 = target.values().sum();
-    let mut free = budget.saturating_sub(accepted.values().sum());
-    let mut partitions: Vec<Partition> = accepted.keys().chain(target.keys()).copied().collect();
-    partitions.sort_unstable();
-    partitions.dedup();
-    let next = |partition: Partition| {
-        let (has, gets) = (of(accepted, &partition), of(target, &partition));
-        let raise = gets.saturating_sub(has).min(free);
-        free -= raise;
-        (partition, gets.min(has) + raise)
-    };
-    partitions.into_iter().map(next).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -204,38 +183,12 @@ mod tests {
         assert_eq!(split(4, &nobody), nobody);
     }
 
-    #[test]
-    fn a_taker_waits_until_the_giver_has_accepted_less() {
-        let accepted = BTreeMap::from([(0, 4), (1, 0)]);
-        let target = BTreeMap::from([(0, 1), (1, 3)]);
-        let first = hand_over(&accepted, &target);
-        assert_eq!(first, BTreeMap::from([(0, 1), (1, 0)]));
-        assert_eq!(hand_over(&first, &target), target);
-    }
-
     proptest! {
         #[test]
         fn quotas_sum_to_the_budget(budget in 0u64..1_000, demand in proptest::collection::btree_map(0u32..16, 0u64..500, 1..9)) {
             let quotas = split(budget, &demand);
             let total: u64 = demand.values().sum();
             prop_assert_eq!(quotas.values().sum::<u64>(), if total == 0 { 0 } else { budget });
-        }
-
-        #[test]
-        fn quotas_on_their_way_never_exceed_the_budget_and_arrive(
-            old in proptest::collection::btree_map(0u32..8, 0u64..50, 1..8),
-            new in proptest::collection::btree_map(0u32..8, 0u64..50, 1..8),
-        ) {
-            let budget: u64 = old.values().sum::<u64>().max(new.values().sum());
-            let mut quotas = old;
-            for _ in 0..3 {
-                // Old and new numbers may be in force at once: a partition has accepted either.
-                let next = hand_over(&quotas, &new);
-                let worst: u64 = next.iter().map(|(p, n)| (*n).max(quotas.get(p).copied().unwrap_or(0))).sum();
-                prop_assert!(worst <= budget);
-                quotas = next;
-            }
-            prop_assert!(new.iter().all(|(p, n)| quotas.get(p) == Some(n)));
         }
     }
 }
