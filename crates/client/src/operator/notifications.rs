@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use proto::api::{self, EventType, WebhookDeliveryState, WebhookFormat};
+use proto::operator::{SUBSCRIBABLE, type_name};
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Notifications, idempotency_key};
@@ -67,8 +69,8 @@ pub struct AddArgs {
     #[arg(long, value_enum, default_value_t = Body::Json)]
     format: Body,
     /// Comma-separated events to send [default: all]
-    #[arg(long, value_enum, value_delimiter = ',', value_name = "EVENT")]
-    events: Vec<Event>,
+    #[arg(long, value_parser = events(), value_delimiter = ',', value_name = "EVENT")]
+    events: Vec<EventType>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -77,30 +79,11 @@ enum Body {
     Slack,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-enum Event {
-    #[value(name = "rollout.halted")]
-    Halted,
-    #[value(name = "rollout.completed")]
-    Completed,
-    #[value(name = "approval.needed")]
-    Approval,
-    #[value(name = "outlier.found")]
-    Outlier,
-    #[value(name = "coverage.gap")]
-    Gap,
-    #[value(name = "policy.violated")]
-    Violation,
-    #[value(name = "data.lost")]
-    DataLost,
-    #[value(name = "source.stopped")]
-    SourceStopped,
-    #[value(name = "token.waiting")]
-    TokenWaiting,
-    #[value(name = "incident.started")]
-    IncidentStarted,
-    #[value(name = "incident.ended")]
-    IncidentEnded,
+fn events() -> impl TypedValueParser<Value = EventType> {
+    PossibleValuesParser::new(SUBSCRIBABLE.map(type_name)).try_map(|name| {
+        let event = SUBSCRIBABLE.into_iter().find(|it| type_name(*it) == name);
+        event.ok_or("not an event")
+    })
 }
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
@@ -159,24 +142,11 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         Body::Json => WebhookFormat::Json,
         Body::Slack => WebhookFormat::Slack,
     };
-    let events = args.events.iter().map(|event| match event {
-        Event::Halted => EventType::RolloutHalted,
-        Event::Completed => EventType::RolloutCompleted,
-        Event::Approval => EventType::ApprovalNeeded,
-        Event::Outlier => EventType::OutlierFound,
-        Event::Gap => EventType::CoverageGap,
-        Event::Violation => EventType::PolicyViolated,
-        Event::DataLost => EventType::DataLost,
-        Event::TokenWaiting => EventType::TokenWaiting,
-        Event::SourceStopped => EventType::SourceStopped,
-        Event::IncidentStarted => EventType::IncidentStarted,
-        Event::IncidentEnded => EventType::IncidentEnded,
-    });
     let request = api::AddWebhookRequest {
         name: args.name,
         url: from_file.or(args.url).unwrap_or_default(),
         format: format.into(),
-        events: events.map(i32::from).collect(),
+        events: args.events.into_iter().map(i32::from).collect(),
         idempotency_key: idempotency_key(),
     };
     let action = format!("add webhook {}", request.name);
