@@ -103,7 +103,9 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     assert (
         rollout["created_ms"] / 1000 < restarted < max(pod.created for pod in replacements) < rollout["ended_ms"] / 1000
     )
-    assert [(agent["agent_state"], agent["revision"]) for agent in admin.agents("*")] == [("AGENT_STATE_CONVERGED", 2)] * 6
+    assert [(agent["agent_state"], agent["revision"]) for agent in admin.agents("*")] == [
+        ("AGENT_STATE_CONVERGED", 2)
+    ] * 6
     namespace.assert_no_crashes("muster", "server", "gateway")
     assert offer_log("muster-collectors-agent.fleet.svc", "sent through both roles")
     gateways = namespace.pods("muster-collectors", "gateway")
@@ -164,7 +166,9 @@ def test_agents_accept_data_through_a_restart_and_while_muster_is_down(world: Wo
     admin.wait_until_healthy()
     # The replaced pods count until they are lost. That takes up to 20 s and four timeouts of 90 s on a busy server.
     eventually(
-        "the family's config", lambda: [it["agent_state"] for it in admin.agents("role = agent")] == ["AGENT_STATE_CONVERGED"] * 3, 400
+        "the family's config",
+        lambda: [it["agent_state"] for it in admin.agents("role = agent")] == ["AGENT_STATE_CONVERGED"] * 3,
+        400,
     )
 
 

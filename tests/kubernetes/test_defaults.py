@@ -97,7 +97,11 @@ def edit_and_undo(fleet: Fleet, timeout: str) -> None:
 
     time.sleep(10)
     admin.run("rollout", "undo", fleet.family, "--yes")
-    eventually("the undo", lambda: admin.json("rollout", "get", fleet.family)["rollout_state"] == "ROLLOUT_STATE_ROLLED_BACK", 240)
+    eventually(
+        "the undo",
+        lambda: admin.json("rollout", "get", fleet.family)["rollout_state"] == "ROLLOUT_STATE_ROLLED_BACK",
+        240,
+    )
     eventually("the earlier revision", lambda: fleet.revisions() == before, 240)
 
 
