@@ -14,6 +14,15 @@ pub enum RowError {
     TooWide(usize),
 }
 
+/// How to read a quote that is not valid CSV.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StrayQuotes {
+    Refuse,
+    /// For the tables of tools such as psql, which pad their cells and escape nothing. A quote is still refused where
+    /// it could join rows.
+    AreText,
+}
+
 /// Reads a text with Unix line endings from the top. The caller skips the lines that are not rows, such as comments.
 pub struct Splitter<'t> {
     rest: &'t str,
@@ -21,15 +30,22 @@ pub struct Splitter<'t> {
     line: usize,
     delimiter: char,
     columns_max: usize,
+    stray_quotes: StrayQuotes,
 }
 
 impl<'t> Splitter<'t> {
-    pub fn new(text: &'t str, delimiter: char, columns_max: usize) -> Self {
+    pub fn new(
+        text: &'t str,
+        delimiter: char,
+        columns_max: usize,
+        stray_quotes: StrayQuotes,
+    ) -> Self {
         Splitter {
             rest: text,
             line: 1,
             delimiter,
             columns_max,
+            stray_quotes,
         }
     }
 
@@ -54,7 +70,7 @@ impl<'t> Splitter<'t> {
             if cells.len() == self.columns_max {
                 return Err(RowError::TooWide(self.columns_max));
             }
-            let (cell, after) = cell(rest, self.delimiter)?;
+            let (cell, after) = cell(rest, self.delimiter, self.stray_quotes)?;
             cells.push(cell);
 
             let Some(next) = after.strip_prefix(self.delimiter) else {
@@ -70,26 +86,40 @@ impl<'t> Splitter<'t> {
 }
 
 /// The first cell, and the text from the delimiter or line end behind it. Spaces outside quotes are dropped.
-fn cell(text: &str, delimiter: char) -> Result<(String, &str), RowError> {
+fn cell(
+    padded: &str,
+    delimiter: char,
+    stray_quotes: StrayQuotes,
+) -> Result<(String, &str), RowError> {
     let ends = [delimiter, '\n'];
-    let is_space = |c: char| c.is_whitespace() && !ends.contains(&c);
-    let text = text.trim_start_matches(is_space);
+    let text = padded.trim_start_matches(|c: char| c.is_whitespace() && !ends.contains(&c));
+    let bare = || {
+        let (cell, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
+        (cell.trim_end().to_owned(), rest)
+    };
 
     // Exports write `="007"` to keep a spreadsheet from reading a number.
     let Some(quoted) = text.strip_prefix('"').or_else(|| text.strip_prefix("=\"")) else {
-        let (cell, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
-        return Ok((cell.trim_end().to_owned(), rest));
+        return Ok(bare());
     };
 
-    let (cell, rest) = unquote(quoted)?;
-    let rest = rest.trim_start_matches(is_space);
-    if !rest.is_empty() && !rest.starts_with(ends) {
-        return Err(RowError::TextAfterQuote);
+    let unquoted = unquote(quoted);
+    let closes_on_its_line = matches!(&unquoted, Ok((cell, _)) if !cell.contains('\n'));
+    let is_lenient = stray_quotes == StrayQuotes::AreText;
+    // CSV does not pad its cells, so a quote behind padding never joins lines.
+    if is_lenient && !closes_on_its_line && text.len() < padded.len() {
+        return Ok(bare());
     }
 
-    match cell.strip_prefix("=\"").and_then(|it| it.strip_suffix('"')) {
-        Some(formula) => Ok((formula.to_owned(), rest)),
-        None => Ok((cell, rest)),
+    let (cell, rest) = unquoted?;
+    let (tail, rest) = rest.split_at(rest.find(ends).unwrap_or(rest.len()));
+    match tail.trim_end() {
+        "" => {
+            let formula = cell.strip_prefix("=\"").and_then(|it| it.strip_suffix('"'));
+            Ok((formula.map(str::to_owned).unwrap_or(cell), rest))
+        }
+        tail if is_lenient && closes_on_its_line => Ok((cell + tail, rest)),
+        _ => Err(RowError::TextAfterQuote),
     }
 }
 
@@ -115,7 +145,7 @@ mod tests {
     #[test]
     fn quotes_keep_delimiters_spaces_and_line_ends() {
         let text = "a , \" b,\"\"c\"\"\n\" ,=\"007\"\n5\" disk,\n";
-        let mut splitter = Splitter::new(text, ',', 3);
+        let mut splitter = Splitter::new(text, ',', 3, StrayQuotes::Refuse);
 
         assert_eq!(splitter.row().unwrap(), ["a", " b,\"c\"\n", "007"]);
         assert_eq!(splitter.peek_line(), Some((3, "5\" disk,")));
@@ -128,9 +158,11 @@ mod tests {
         for (text, error) in [
             ("a,\"1\nb,2", RowError::OpenQuote),
             ("a,\"1\nb,\"2", RowError::TextAfterQuote),
+            ("a, \"1\nb,2", RowError::OpenQuote),
+            ("a,\"1\" 2", RowError::TextAfterQuote),
             ("a,b,c\nb", RowError::TooWide(2)),
         ] {
-            let mut splitter = Splitter::new(text, ',', 2);
+            let mut splitter = Splitter::new(text, ',', 2, StrayQuotes::Refuse);
             assert_eq!(splitter.row(), Err(error));
             assert_eq!(splitter.peek_line(), text.lines().next().map(|it| (1, it)));
         }

@@ -3,7 +3,7 @@
 //! Where a file could mean two things, it is refused.
 
 use otelconfig::add::variables::{Values, row_name};
-use primitives::table::Splitter;
+use primitives::table::{Splitter, StrayQuotes};
 
 use super::header::{Header, KeyColumn, Wanted};
 use super::{Rows, TABLE_BYTES_MAX, check_key, check_value, row_bytes};
@@ -153,7 +153,7 @@ impl<'t> Records<'t> {
         };
 
         let delimiter = declared.or_else(in_header).unwrap_or(',');
-        let mut splitter = Splitter::new(text, delimiter, COLUMNS_MAX);
+        let mut splitter = Splitter::new(text, delimiter, COLUMNS_MAX, StrayQuotes::Refuse);
         if declared.is_some() {
             splitter.skip_line();
         }

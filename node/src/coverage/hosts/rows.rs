@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use primitives::table::Splitter;
+use primitives::table::{Splitter, StrayQuotes};
 
 use super::{HOSTS_MAX, shortened, too_many};
 
@@ -81,7 +81,7 @@ pub(super) fn delimiter(text: &str) -> Option<char> {
     let sample = lines.join("\n");
     let score = |delimiter: char| {
         let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
-        let mut splitter = Splitter::new(&sample, delimiter, ROW_CELLS_MAX);
+        let mut splitter = Splitter::new(&sample, delimiter, ROW_CELLS_MAX, StrayQuotes::AreText);
         while splitter.peek_line().is_some() {
             match splitter.row() {
                 Ok(cells) => *widths.entry(cells.len()).or_default() += 1,
@@ -130,7 +130,7 @@ pub(super) fn split(text: &str, delimiter: Option<char>) -> Result<Vec<Row>, Str
         return Ok(rows);
     };
 
-    let mut splitter = Splitter::new(text, delimiter, ROW_CELLS_MAX);
+    let mut splitter = Splitter::new(text, delimiter, ROW_CELLS_MAX, StrayQuotes::AreText);
     while let Some((number, line)) = splitter.peek_line() {
         if is_ignored(line) {
             splitter.skip_line();

@@ -75,6 +75,25 @@ fn tables_and_node_lists_give_environments() {
 }
 
 #[test]
+fn quotes_in_a_note_or_a_title_lose_no_host() {
+    for text in [
+        "| host  | note     | env  |\n| web-1 | \"legacy  | prod |\n| web-2 | rack 19\" | lab  |\n",
+        " host  | note        | env\n-------+------+---\n web-1 | \"blue\" pool | prod\n web-2 | \"old | lab\n(2 rows)\n",
+        "host, env, note\nweb-1, prod, \"\nweb-2, lab, \"\n",
+        "host, note, env\nweb-1, \"old, slow\", prod\nweb-2, new, lab\n",
+        "host,note,env\nweb-1,\"two\nlines\",prod\nweb-2,,lab\n",
+        "host,note,env\n\"web-1\",\"a, \\\"b\\\"\",\"prod\"\n\"web-2\",\"c\",\"lab\"\n",
+        "\"Prod\" servers\nhost,env\nweb-1,prod\nweb-2,\"lab\" # old\n",
+    ] {
+        assert_eq!(
+            read(text).as_deref(),
+            Ok("web-1=prod web-2=lab"),
+            "{text:?}"
+        );
+    }
+}
+
+#[test]
 fn what_is_ambiguous_or_broken_is_refused_with_its_place() {
     let foreign = "Rechner;Ort\nweb-1;Nord\nweb-2;Nord\n";
     let too_many: String = (0..=HOSTS_MAX)
