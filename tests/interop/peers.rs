@@ -14,7 +14,7 @@ use std::time::Duration;
 use serde_json::Value;
 use system_tests::process::{Signal, children, signal, signal_group};
 use system_tests::server::{binary, free_address};
-use system_tests::wait::{eventually_blocking, holds};
+use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::COLLECTOR;
 
@@ -205,6 +205,8 @@ pub struct Supervisor {
     directory: PathBuf,
     env: Vec<(&'static str, String)>,
     process: Option<Group>,
+    /// The offset in `output.log` at which the latest process began to write.
+    output_start: usize,
 }
 
 fn default_executable(options: &[&str]) -> Option<String> {
@@ -308,6 +310,7 @@ impl Supervisor {
             directory,
             env,
             process: None,
+            output_start: 0,
         };
         supervisor.again();
         supervisor
@@ -320,11 +323,50 @@ impl Supervisor {
     /// Starts once more with the same storage.
     pub fn again(&mut self) {
         assert!(self.process.is_none(), "{} is running", self.name);
+        self.spawn();
+        // The updater may download a collector before it starts the Supervisor.
+        if !self.has_updater() {
+            self.finish_bootstrap();
+        }
+    }
+
+    /// On a busy machine, the Supervisor can lose the output of the collector's `featuregate` command. It then bootstraps
+    /// with the `nop` receiver, and exits if the build has none. This starts it again, as a service manager would.
+    fn finish_bootstrap(&mut self) {
+        let collector_log = self.directory.join("storage/agent.log");
+        let what = format!("the bootstrap of {}", self.name);
+
+        eventually_blocking(SOON, &what, || {
+            let output = self.output().split_off(self.output_start);
+            let has_ended = self
+                .process
+                .as_mut()
+                .unwrap()
+                .0
+                .try_wait()
+                .unwrap()
+                .is_some();
+            if output.contains("Supervisor starting") || has_ended {
+                return Ok(());
+            }
+
+            let logged = std::fs::read_to_string(&collector_log).unwrap_or_default();
+            if logged.contains(r#"unknown type: "nop""#) {
+                self.kill();
+                std::fs::remove_file(&collector_log).unwrap();
+                self.spawn();
+            }
+            Err(output + &logged)
+        });
+    }
+
+    fn spawn(&mut self) {
         let output = File::options()
             .create(true)
             .append(true)
             .open(self.directory.join("output.log"))
             .unwrap();
+        self.output_start = self.output().len();
         // SIGINT may be ignored by whoever runs the tests; supervisor and collector must not inherit that.
         let mut command = Command::new("env");
         command.arg("--default-signal=INT");
