@@ -127,5 +127,5 @@ def test_plain_collectors_become_report_only_supervised_managed_and_masked(world
     for release, sender in zip(RELEASES, (to_agent, to_gateway), strict=True):
         sender.sent.pop("", None)
         print(f"Refused by the {RELEASES[release][0]}: {sender}")
-    assert all(offer_log(it, "last") for it in addresses)
+    eventually("the Services", lambda: all(offer_log(it, "last") for it in addresses))
     assert not any(pod.restarts for pod in namespace.pods("opentelemetry-collector", *RELEASES))
