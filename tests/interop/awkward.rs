@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use proto::opamp::{AgentToServer, AvailableComponents, ComponentDetails, RemoteConfigStatuses};
 use serde_json::{Value, json};
+use system_tests::manifest::plan;
 use system_tests::raw::{Script, Ws, effective, offer};
 use system_tests::server::free_address;
 use system_tests::wait::{SOON, eventually_blocking, holds};
@@ -89,15 +90,19 @@ impl Awkward {
         for name in ["pods-a", "pods-b"] {
             site.cli.ok(&["agents", "label", name, "pool=pods"]);
         }
-        let plain = ["local", "slim", "idle", "empty"].into_iter().zip(1..);
-        let mut families: Vec<_> = plain
-            .map(|(name, at)| (name, spec(name, at, &[])))
-            .collect();
-        families.extend([
-            ("joined", spec("joined", 5, &[CONNECTOR])),
-            ("pods", pods()),
-        ]);
-        deliver(site, &families);
+
+        start_pods(site);
+        deliver(
+            site,
+            &[
+                ("local", spec("local", 1, &[])),
+                ("slim", scripted("slim", 2)),
+                ("idle", spec("idle", 3, &[])),
+                ("empty", scripted("empty", 4)),
+                ("joined", spec("joined", 5, &[CONNECTOR])),
+            ],
+        );
+        ended(&site.cli, &["rollout", "watch", "pods"]).completed();
         approved(site);
         leaving.store(true, Ordering::Relaxed);
         eventually_blocking(SOON, "the last agent of a family to go", || {
@@ -112,12 +117,26 @@ impl Awkward {
     }
 }
 
-fn pods() -> Value {
+/// A scripted agent sends no metrics, so the gate would ask.
+fn scripted(family: &str, precedence: usize) -> Value {
+    let mut spec = spec(family, precedence, &[]);
+    spec["telemetry"] = false.into();
+    spec
+}
+
+/// The canary has two agents, because `old` alone would send no metrics.
+fn start_pods(site: &Site) {
     let mut spec = spec("pods", 6, &[PER_POD]);
     let rows = json!({"pods-a": {"timeout": "10ms"}, "pods-b": {"timeout": "20ms"}, "old": {"timeout": "30ms"}});
     spec["variables"] = json!({"by": "host.name", "values": rows});
     spec["roles"][0]["selector"] = "pool = pods".into();
-    spec
+    site.store("pods", &spec);
+
+    let pair = plan("pair", &["size: 2, soak: 1s", "size: 100%, soak: 1s"], "");
+    site.cli
+        .ok(&["apply", "-f", &site.file("pair.yaml", &pair)]);
+    site.cli
+        .ok(&["rollout", "start", "pods", "--plan", "pair", "--yes"]);
 }
 
 fn approved(site: &Site) {
