@@ -31,10 +31,14 @@ pub async fn leader() -> Arc<Partition> {
 
 /// As [`leader`], with other settings.
 pub async fn leader_with(config: Config) -> Arc<Partition> {
+    leader_under(Control::default(), config).await
+}
+
+async fn leader_under(control: Control, config: Config) -> Arc<Partition> {
     let index = Index::default();
     let log = Arc::new(MemoryLog::new(index.mirror()));
     let notices = tokio::sync::broadcast::channel(1).0;
-    let partition = Partition::new(0, log, index, Control::default(), config, notices, false);
+    let partition = Partition::new(0, log, index, control, config, notices, false);
     crate::tasks::take_lead(&partition, 1).await;
     partition.renew_lease(Instant::now()).await;
     let partition = Arc::new(partition);
@@ -44,7 +48,9 @@ pub async fn leader_with(config: Config) -> Arc<Partition> {
 
 /// A standalone process in which every partition is the same [`leader`].
 pub async fn partitions() -> Partitions {
-    standalone(Control::default(), Arc::default(), vec![leader().await])
+    let control = Control::default();
+    let leader = leader_under(control.clone(), Config::default()).await;
+    standalone(control, Arc::default(), vec![leader])
 }
 
 /// A process that leads every partition. If the layout has more of them than `leaders`, they repeat.

@@ -128,7 +128,10 @@ impl Query for Candidates {
     type Reply = Result<(Vec<Candidate>, u64), StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
+        // The family and its accepted tokens may have been stored just now, before the partition's own task has seen them.
+        partition.sync_desired_state();
         partition.read_components()?;
+
         let mut candidates =
             partition.candidates(&self.family, self.precedence, &self.revision, |_, _| true);
         let unknown = leave_out(partition, &mut candidates, &self.revision);
@@ -171,7 +174,46 @@ pub(super) fn agent_name(cx: &Context, (at, uid): Located) -> String {
 
 #[cfg(test)]
 mod tests {
+    use partition::ledger::{entry, put, table};
+    use proto::opamp::AgentCapabilities;
+
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_family_that_was_just_stored_finds_the_tokens_that_it_must_accept() {
+        let cx = Context::in_memory().await;
+        let agent = store::Agent {
+            uid: vec![1; 16],
+            link: store::Link::Connected.into(),
+            capabilities: AgentCapabilities::AcceptsRemoteConfig as u64,
+            operator_labels: [("role".into(), "agent".into())].into(),
+            token: "hosts".into(),
+            ..store::Agent::default()
+        };
+        let register = entry(vec![put(table::AGENT, [1; 16], 0, &agent)], vec![]);
+        let partition = cx.client(0).local().unwrap();
+        partition.ledger.propose(register).await.unwrap();
+
+        let family = store::Family {
+            name: "web".into(),
+            ..store::Family::default()
+        };
+        let apply = entry(vec![put(table::FAMILY, "web", 0, &family)], vec![]);
+        cx.control_ledger.propose(apply).await.unwrap();
+
+        let revision = store::Revision {
+            family: "web".into(),
+            number: 1,
+            roles: vec![store::Role {
+                name: "agent".into(),
+                selector: "role = agent".into(),
+                ..store::Role::default()
+            }],
+            ..store::Revision::default()
+        };
+        let (found, _) = candidates(&cx, &revision).unwrap();
+        assert_eq!(found[0][0].new_token.as_deref(), Some("hosts"));
+    }
 
     #[test]
     fn a_block_names_agents_and_components_and_the_way_out() {
