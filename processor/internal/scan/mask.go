@@ -77,7 +77,7 @@ func (s *Scanner) replacement(text string, m match) string {
 		return Placeholder
 	}
 	// Records can be joined only if each spelling of a value has the same hash.
-	plain, _ := unescape(text[m.start:m.end])
+	plain := unescape(text[m.start:m.end])
 	mac := hmac.New(sha256.New, s.hashKey)
 	mac.Write([]byte(strings.ToLower(plain)))
 	return hashPrefix + hex.EncodeToString(mac.Sum(nil)[:hashBytes])

@@ -41,10 +41,12 @@ func isQuote(c byte) bool {
 
 // skipColour returns the end of a terminal colour at i, or else i.
 func skipColour(text string, i int) int {
-	if c := at(text, i); c == '\x1b' || c == '\\' {
-		if _, end, ok := decodeEscape(text, i); ok && text[end-1] == 'm' {
-			return end
-		}
+	char, code := rune(at(text, i)), i+1
+	if char == '\\' {
+		char, code, _ = afterBackslashes(text, i)
+	}
+	if char == '\x1b' && colourEnd(text, code) > code {
+		return colourEnd(text, code)
 	}
 	return i
 }
@@ -52,10 +54,12 @@ func skipColour(text string, i int) int {
 // skipColourBack returns the start of a terminal colour that ends before i, or else i.
 func skipColourBack(text string, i int) int {
 	if at(text, i-1) == 'm' {
-		for _, opening := range [...]string{"\x1b[", `\u001b[`} {
-			if before, ok := strings.CutSuffix(text[:colourCodes.skipBack(text, i-1)], opening); ok {
-				return len(before)
-			}
+		opened := text[:colourCodes.skipBack(text, i-1)]
+		if before, ok := strings.CutSuffix(opened, "\x1b["); ok {
+			return len(before)
+		}
+		if before, ok := strings.CutSuffix(opened, `\u001b[`); ok {
+			return backslash.skipBack(text, len(before))
 		}
 	}
 	return i
@@ -73,7 +77,7 @@ func keyBefore(text string, separator int) string {
 	}
 	start := nameByte.skipBack(text, end)
 	if at(text, start-1) == '\\' {
-		_, start, _ = decodeBackslash(text[:end], start)
+		_, start, _ = afterBackslashes(text[:end], start-1)
 	} else if next := digit.skip(text, start) + 1; next <= end && skipColourBack(text, next) < next {
 		start = next
 	}
@@ -132,7 +136,7 @@ func bareValueEnd(text string, start int) int {
 			}
 		case at(text, end) == '\\':
 			next = backslash.skip(text, end)
-			if r, _, _ := decodeBackslash(text, next); at(text, next) == '"' || strings.ContainsRune("\n\r\t&\x1b", r) {
+			if r, _, _ := afterBackslashes(text, end); at(text, next) == '"' || strings.ContainsRune("\n\r\t&\x1b", r) {
 				return end
 			}
 		default:

@@ -68,7 +68,7 @@ func printedValue(text string, separator int) (start, end int) {
 // endsValue reports whether a delimiter is at i, with or without an escape.
 func endsValue(text string, i int) bool {
 	if next := backslash.skip(text, i); next > i {
-		_, _, isEscape := decodeBackslash(text, next)
+		_, _, isEscape := afterBackslashes(text, i)
 		return isEscape || isQuote(at(text, next))
 	}
 	return afterValue[at(text, i)]
@@ -79,10 +79,14 @@ func closerOf(open byte) byte {
 }
 
 // stringEnd is closingQuote for any quote. JSON doubles the backslash of \' and leaves the quote, which then seems to close.
+// Python does the same to \".
 func stringEnd(text string, open int) (end int, isClosed bool) {
-	end, isClosed = closingQuote(text, open, open-backslash.skipBack(text, open))
-	for isClosed && text[end] == '\'' && text[end-1] == '\\' && (!endsValue(text, end+1) || strings.IndexByte(";:[", at(text, end+1)) >= 0) {
-		end, isClosed = closingQuote(text, end, 0)
+	escapes := open - backslash.skipBack(text, open)
+	continues := func(next int) bool { return !endsValue(text, next) || strings.IndexByte(";:[", at(text, next)) >= 0 }
+
+	end, isClosed = closingQuote(text, open, escapes)
+	for isClosed && text[end-1] == '\\' && continues(end+escapes+1) {
+		end, isClosed = closingQuote(text, end+escapes, escapes)
 	}
 	return end, isClosed
 }

@@ -13,7 +13,7 @@ import (
 
 const (
 	// Version rises when a built-in pattern starts to match other text.
-	Version = 4
+	Version = 5
 	// fallbackPrefix starts the regex of a custom pattern that is meant for builds without the built-in one of its name.
 	fallbackPrefix = "(?P<fallback>"
 	// KeysPattern is the name under which values are counted that Rules.Keys masks.

@@ -29,6 +29,7 @@ var (
 		"pin=)", "pin=a;A ", `'pin':a`, " pin:a", "{pin:", "pin=(", "pin: [", `pin=("`, ", pin=a", "pin: a ", "pin:`a ", "--pin ", `--pin "`,
 		"('pin','", "]]></pin>", "name:pin value:", "pin: <Buffer ", "{a=1,pin=a&", "value", "(pin=a)",
 		"4111+", "token=", "token=a.b", "&code=1:", "token = '", "token=1|",
+		`\x22`, `\x5C`, `\u0022pin\u0022:`, `\u{`, `\xe2\x82`, "#012", "#22", "&amp;", "&a", "^A", `pin="\\"a`, `\u0026#`,
 	}
 )
 

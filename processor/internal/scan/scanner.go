@@ -36,7 +36,7 @@ type matcher struct {
 	find finder
 	// widen reads a match of find again, more loosely. It resumes separately, so a wrong guess hides no later match from find.
 	widen finder
-	// A raw matcher reads the text with its escapes, because it depends on which delimiters are escaped.
+	// A raw matcher reads the text with JSON's and URLs' escapes, because it depends on which delimiters are escaped.
 	raw bool
 	// Its trigger can be in a JSON string that is followed by the value.
 	startsInKey bool
@@ -126,23 +126,52 @@ func (s *Scanner) Key(name string) (patterns Set, isAllowed bool) {
 
 // find returns the parts of the text to replace, in order and without overlaps.
 func (s *Scanner) find(text string) []match {
-	var found []match
-	if plain, shifts := unescape(text); len(shifts) == 0 {
-		found = s.runRegexes(s.runMatchers(nil, text, s.raw|s.decoded), text)
-	} else {
-		found = s.runRegexes(s.runMatchers(nil, plain, s.decoded), plain)
-		for i, m := range found {
-			found[i].start, found[i].end = shifts.original(m.start), shifts.original(m.end)
-		}
-		found = s.runMatchers(found, text, s.raw)
-	}
-	if found = s.merge(text, found); len(found) == 0 {
+	found := s.merge(text, s.matches(text))
+	if len(found) == 0 {
 		return nil
 	}
 	if s.areIsolated(text, found) {
 		return found
 	}
 	return slices.DeleteFunc(fitToJSON(text, found), func(m match) bool { return isMasked(text, m) })
+}
+
+// matches returns them in any order.
+func (s *Scanner) matches(text string) []match {
+	if firstEscape(text) == len(text) {
+		return s.runAll(text)
+	}
+
+	found, seen := s.read(text, unambiguous)
+	// What only looks like an escape can be a part of a value, so both readings count.
+	if seen&ambiguous != 0 {
+		more, _ := s.read(text, unambiguous|ambiguous)
+		found = append(found, more...)
+	}
+	return found
+}
+
+// runAll is for a text that the raw matchers and the others read alike.
+func (s *Scanner) runAll(text string) []match {
+	return s.runRegexes(s.runMatchers(text, s.raw|s.decoded), text)
+}
+
+// read returns the matches that a text has if these notations are escapes, and the notations that occur in it.
+func (s *Scanner) read(text string, escapes notations) ([]match, notations) {
+	raw, plain := readings(text, escapes)
+	var found []match
+	if len(plain.layers) == len(raw.layers) {
+		found = raw.restore(s.runAll(raw.text))
+	} else {
+		found = plain.restore(s.runRegexes(s.runMatchers(plain.text, s.decoded), plain.text))
+		found = append(found, raw.restore(s.runMatchers(raw.text, s.raw))...)
+	}
+
+	// In pin='a\x27b', only the value's own quote is escaped. It must not end the value.
+	if len(raw.layers) > 0 && slices.ContainsFunc(found, func(m match) bool { return m.isByPlace }) {
+		found = append(found, s.runMatchers(text, s.raw)...)
+	}
+	return found, plain.seen
 }
 
 // areIsolated reports whether each match is a whole word that cannot be a JSON number, as most addresses are. Replacing those
@@ -163,10 +192,10 @@ func (s *Scanner) areIsolated(text string, found []match) bool {
 	})
 }
 
-func (s *Scanner) runMatchers(found []match, text string, enabled triggerSet) []match {
+func (s *Scanner) runMatchers(text string, enabled triggerSet) (found []match) {
 	i, due := s.triggers.next(text, 0, enabled)
 	if due == 0 {
-		return found
+		return nil
 	}
 	var resume, resumeWide [maxMatchers]int
 	var document jsonStrings
@@ -225,7 +254,7 @@ func (s *Scanner) merge(text string, found []match) []match {
 
 func (s *Scanner) isAllowed(value string) bool {
 	return slices.ContainsFunc(s.allowedValues, func(allowed *regexp.Regexp) bool {
-		plain, _ := unescape(value)
+		plain := unescape(value)
 		return allowed.FindString(plain) == plain
 	})
 }

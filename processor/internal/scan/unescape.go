@@ -2,7 +2,6 @@ package scan
 
 import (
 	"sort"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -10,55 +9,187 @@ import (
 const (
 	wideAtSign = "＠"
 	// The last is the first byte of wideAtSign.
-	escapeStarts = "\\%&\x1b\xef"
+	escapeStarts = "\\%&#^\x1b\xef"
+	// An escape can itself be escaped, as in %2540 and \x5Cu0022. This limits how often.
+	maxLayers = 3
 )
 
 var (
+	escapeStart = oneOf(escapeStarts)
 	unescaped   = except(escapeStarts)
 	colourCodes = oneOf(digits + ";")
 )
 
-// shifts has the position after each escape, in the plain text and in the original.
-type shifts []shift
-
-type shift struct{ plain, original int }
-
-func (s shifts) original(plain int) int {
-	n := sort.Search(len(s), func(i int) bool { return s[i].plain > plain })
-	if n == 0 {
-		return plain
-	}
-	return s[n-1].original + plain - s[n-1].plain
+// reading is a text in which escapes have been rewritten, so that matchers need to know only one spelling.
+type reading struct {
+	text string
+	// For each rewriting, oldest first.
+	layers []shifts
+	// The notations of the escapes that were met, whether or not they were rewritten.
+	seen notations
 }
 
-// unescape decodes JSON and URL escapes and other spellings of @, so that matchers need to know only one spelling.
-// A terminal colour becomes a line break.
-func unescape(text string) (string, shifts) {
-	var plain strings.Builder
-	var moved shifts
-	copied := 0
-	for i := firstEscape(text); i < len(text); i = unescaped.skip(text, i) {
-		r, end, ok := decodeEscape(text, i)
-		if ok {
-			if copied == 0 {
-				plain.Grow(len(text))
-			}
-			plain.WriteString(text[copied:i])
-			plain.WriteRune(r)
-			moved, copied = append(moved, shift{plain.Len(), end}), end
+// shifts has the position after each rewritten escape, in the new text and in the old one.
+type shifts []shift
+
+type shift struct{ to, from int }
+
+// original returns the position in the text from which the reading was made.
+func (r *reading) original(i int) int {
+	for layer := len(r.layers) - 1; layer >= 0; layer-- {
+		moved := r.layers[layer]
+		n := sort.Search(len(moved), func(n int) bool { return moved[n].to > i })
+		if n > 0 {
+			i += moved[n-1].from - moved[n-1].to
 		}
-		i = end
+		// A position within a replacement that is longer than its escape stays within that escape.
+		if n < len(moved) {
+			i = min(i, moved[n].from)
+		}
 	}
-	if copied == 0 {
-		return text, nil
+	return i
+}
+
+// restore gives matches in the reading their positions in the original text.
+func (r *reading) restore(found []match) []match {
+	for i, m := range found {
+		found[i].start, found[i].end = r.original(m.start), r.original(m.end)
 	}
-	plain.WriteString(text[copied:])
-	return plain.String(), moved
+	return found
+}
+
+// spelling is what a reading has in place of an escape.
+type spelling bool
+
+const (
+	// The character itself. A terminal colour becomes a line break, and a wide at sign an ordinary one.
+	decoded spelling = false
+	// What a minimal JSON encoder would write, so that an escaped quote still differs from the quotes around it.
+	quoted spelling = true
+)
+
+// unescape decodes all that could be an escape.
+func unescape(text string) string {
+	r := reading{text: text}
+	r.rewrite(unambiguous|ambiguous, decoded, 0)
+	return r.text
+}
+
+// readings returns the text for the raw matchers, and the text for the others.
+func readings(text string, escapes notations) (raw, plain reading) {
+	raw = reading{text: text}
+	plain = raw
+	// Most texts have only escapes that the raw matchers know, and are done after one pass.
+	unusual := escapes &^ (minimalJSON | percent)
+	if plain.rewrite(escapes, decoded, unusual); plain.seen&unusual == 0 {
+		return raw, plain
+	}
+
+	raw.rewrite(unusual, quoted, 0)
+	plain = raw
+	plain.rewrite(escapes, decoded, 0)
+	return raw, plain
+}
+
+// rewrite replaces the escapes of the wanted notations. It gives up when it meets one of the notations in stop.
+func (r *reading) rewrite(wanted notations, to spelling, stop notations) {
+	for range maxLayers {
+		if mayHaveMore := r.rewriteLayer(wanted, to, stop); !mayHaveMore {
+			return
+		}
+	}
+}
+
+func (r *reading) rewriteLayer(wanted notations, to spelling, stop notations) (mayHaveMore bool) {
+	text, copied := r.text, 0
+	var out strings.Builder
+	var moved shifts
+
+	for i, next := firstEscape(text), 0; i < len(text); i = unescaped.skip(text, next) {
+		e := escapeAt(text, i)
+		if r.seen, next = r.seen|e.notation, e.end; e.notation&stop != 0 {
+			return false
+		}
+		isWanted := e.notation&wanted != 0
+		if to == decoded && (isWanted || e.notation == 0) && e.simplify(text) {
+			isWanted, next = true, e.end
+		}
+		if !isWanted {
+			continue
+		}
+
+		if copied == 0 {
+			out.Grow(len(text))
+		}
+		out.WriteString(text[copied:i])
+		e.writeTo(&out, to)
+		moved, copied = append(moved, shift{out.Len(), next}), next
+		mayHaveMore = mayHaveMore || e.char < utf8.RuneSelf && escapeStart[e.char]
+
+		// In \u0026#039;, the next layer has an entity. This one would read its #03 as HAProxy's.
+		if e.char == '&' && at(text, next) == '#' {
+			next++
+		}
+	}
+
+	if copied > 0 {
+		out.WriteString(text[copied:])
+		r.text, r.layers = out.String(), append(r.layers, moved)
+	}
+	return mayHaveMore
+}
+
+// simplify turns a terminal colour into a line break, and a wide at sign into an ordinary one.
+func (e *escape) simplify(text string) (isChanged bool) {
+	switch {
+	case e.char == '＠':
+		e.char = '@'
+	case e.char == '\x1b' && colourEnd(text, e.end) > e.end:
+		e.char, e.end = '\n', colourEnd(text, e.end)
+	default:
+		return false
+	}
+	return true
+}
+
+// colourEnd returns the end of the [32m that follows an ESC at i, or else i.
+func colourEnd(text string, i int) int {
+	if at(text, i) == '[' {
+		if last := colourCodes.skip(text, i+1); at(text, last) == 'm' {
+			return last + 1
+		}
+	}
+	return i
+}
+
+func (e *escape) writeTo(out *strings.Builder, to spelling) {
+	if to == decoded {
+		out.WriteRune(e.char)
+		return
+	}
+
+	own, letters := e.backslashes, ""
+	switch {
+	// A quote has 1, 3 or 7 backslashes, because each further quoting also escapes the quote itself.
+	case e.char == '"':
+		own, letters = 2*own-1, `"`
+	case e.char == '\\':
+		own *= 2
+	case e.char < ' ':
+		letters = controlEscapes[e.char]
+	default:
+		own, letters = 0, string(e.char)
+	}
+
+	for range e.backslashesBefore + own {
+		out.WriteByte('\\')
+	}
+	out.WriteString(letters)
 }
 
 // firstEscape returns the length of a text without one. In all but short texts, several vectorised searches beat one loop.
 func firstEscape(text string) int {
-	const short = 48
+	const short = 64
 	if len(text) < short {
 		return unescaped.skip(text, 0)
 	}
@@ -68,70 +199,4 @@ func firstEscape(text string) int {
 		}
 	}
 	return len(text)
-}
-
-// decodeEscape returns an end after i even if there is no escape.
-func decodeEscape(text string, i int) (r rune, end int, ok bool) {
-	switch r, end = rune(text[i]), i+1; {
-	case r == '\\':
-		r, end, ok = decodeBackslash(text, backslash.skip(text, i))
-	case r == '%':
-		r, end, ok = decodePercent(text, i)
-	case strings.HasPrefix(text[i:], wideAtSign):
-		r, end = '＠', i+len(wideAtSign)
-	}
-	switch {
-	case r == '＠':
-		return '@', end, true
-	case r == '&' && at(text, end) == '#':
-		for _, entity := range [...]string{"#64;", "#064;", "#x40;", "#X40;", "#x0040;"} {
-			if strings.HasPrefix(text[end:], entity) {
-				return '@', end + len(entity), true
-			}
-		}
-	case r == '\x1b' && at(text, end) == '[':
-		if last := colourCodes.skip(text, end+1); at(text, last) == 'm' {
-			return '\n', last + 1, true
-		}
-	}
-	return r, end, ok
-}
-
-// decodeBackslash reads what follows a run of backslashes. Their number depends on how often the text was quoted.
-func decodeBackslash(text string, i int) (r rune, end int, ok bool) {
-	if n := strings.IndexByte("nrtbf/", at(text, i)); n >= 0 {
-		return rune("\n\r\t\b\f/"[n]), i + 1, true
-	}
-	if code, isHex := hexAt(text, i+1, 4); isHex && text[i] == 'u' {
-		return code, i + 5, true
-	}
-	return 0, i, false
-}
-
-// decodePercent reads one character that was URL-encoded once or twice.
-func decodePercent(text string, i int) (r rune, end int, ok bool) {
-	encoded := make([]byte, 0, utf8.UTFMax)
-	for end = i; at(text, end) == '%' && !utf8.FullRune(encoded); end += 3 {
-		code, isHex := hexAt(text, end+1, 2)
-		if !isHex {
-			break
-		}
-		if inner, isHex := hexAt(text, end+3, 2); code == '%' && isHex && !alnum[inner] {
-			code, end = inner, end+2
-		}
-		encoded = append(encoded, byte(code))
-	}
-	// Encoders leave letters and digits as they are, so the 41 in "%4111" belongs to a number.
-	if r, _ = utf8.DecodeRune(encoded); r == utf8.RuneError || alnum[encoded[0]] {
-		return 0, i + 1, false
-	}
-	return r, end, true
-}
-
-func hexAt(text string, i, length int) (rune, bool) {
-	if i+length > len(text) || hexDigit.skip(text[:i+length], i) != i+length {
-		return 0, false
-	}
-	code, err := strconv.ParseUint(text[i:i+length], 16, 16)
-	return rune(code), err == nil
 }
