@@ -117,6 +117,7 @@ pub mod credential;
 pub mod enums;
 pub mod kept_configs;
 pub mod operator;
+mod overlays;
 pub mod pair;
 pub mod protocol;
 mod reasons;

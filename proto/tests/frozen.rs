@@ -209,6 +209,7 @@ fn agent() -> store::Agent {
         first_config: None,
         lost_config: None,
         replaced_since_ms: 0,
+        vanished_since_ms: 0,
         needs_trust: false,
         exports_nothing: false,
         uid: (1..=16).collect(),
@@ -725,6 +726,8 @@ fn rollouts_are_frozen() {
         lost: vec![],
     };
     let rollout = store::Rollout {
+        beside: String::new(),
+        updates_target: false,
         replaced: vec![],
         parent: String::new(),
         overlay: None,

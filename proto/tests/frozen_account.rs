@@ -43,6 +43,7 @@ fn an_agents_account_is_frozen() {
     };
     assert_eq!(hex(&stop), "080110021a01612201622a0163");
     let account = store::Account {
+        abandoned: vec![],
         since_offer: Some(Default::default()),
         opened_ms: 2,
         losses: vec![Default::default()],

@@ -57,6 +57,7 @@ fn versions_and_compositions_are_frozen() {
 #[test]
 fn the_families_of_a_rollout_are_frozen() {
     let family = store::OverlayFamily {
+        target_child: String::new(),
         family: "b".into(),
         had: 1,
         agents: 2,
@@ -116,6 +117,7 @@ fn patterns_and_kept_values_are_frozen() {
         sensitive: Some(store::Sensitive {
             patterns: vec![pattern],
             generated_tests: 1,
+            oldest_matchers: 0,
             masks: true,
             sample_percent: 2,
             counter: 3,

@@ -1,4 +1,4 @@
-//! The bytes of the fields that 0.5.0 and 0.6.0 added for verdicts. As in `frozen.rs`, a line is never edited.
+//! The bytes of the fields that releases since 0.5.0 have added for verdicts. As in `frozen.rs`, a line is never edited.
 
 use prost::Message;
 use proto::store;
@@ -86,6 +86,7 @@ fn rosters_explanations_and_lost_configs_are_frozen() {
         excepted: true,
         times_s: vec![1, 2],
         intermittent: true,
+        standing: 0,
     };
     assert_eq!(
         hex::encode(entry.encode_to_vec()),
@@ -119,4 +120,51 @@ fn rosters_explanations_and_lost_configs_are_frozen() {
         hex::encode(agent.encode_to_vec()),
         "c20306080110011a00c80302"
     );
+}
+
+#[test]
+fn assumed_times_vanished_workloads_and_abandoned_queues_are_frozen() {
+    let entry = store::RosterEntry {
+        standing: store::Standing::LeftScope.into(),
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(entry.encode_to_vec()), "3802");
+
+    let agent = store::Agent {
+        vanished_since_ms: 1,
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(agent.encode_to_vec()), "d00301");
+
+    let queue = store::AbandonedQueue {
+        exporter: "a".into(),
+        at_ms: 1,
+    };
+    let account = store::Account {
+        abandoned: vec![queue],
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(account.encode_to_vec()), "32050a01611001");
+
+    let sensitive = store::Sensitive {
+        oldest_matchers: 5,
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(sensitive.encode_to_vec()), "7005");
+}
+
+#[test]
+fn masking_beside_an_open_rollout_is_frozen() {
+    let child = store::Rollout {
+        beside: "a".into(),
+        updates_target: true,
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(child.encode_to_vec()), "b2030161b80301");
+
+    let family = store::OverlayFamily {
+        target_child: "a".into(),
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(family.encode_to_vec()), "620161");
 }

@@ -66,6 +66,8 @@ fn waiting() -> Vec<Reason> {
         LeftUntested { agents: 1 };
         NoAgents;
         LacksOverlay { name: "mask-emails", family: "payments" };
+        Masking { name: "personal-data" };
+        OpenRollout { name: "ro-7" };
         Replacement;
         Remainder { agents: 2, failed: 0 };
         Remainder { agents: 2, failed: 1 };

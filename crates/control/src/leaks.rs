@@ -16,6 +16,7 @@ mod timeline;
 mod totals;
 mod verdict;
 mod versions;
+pub(crate) mod workloads;
 
 use std::collections::BTreeMap;
 
@@ -40,7 +41,7 @@ pub use report::{Agent, Report};
 pub use request::{InvalidPeriod, Request};
 
 use crate::context::Context;
-use crate::revisions::overlay_progress::listed;
+use crate::revisions::overlay_progress::newest_children;
 use crate::survey::scope::{Check, Scope, accepted_versions};
 use query::Count;
 use versions::counter;
@@ -247,16 +248,13 @@ fn first_counts_ms(interval_ms: Option<&u64>) -> u64 {
 /// arriving, so the wait ends when those that the rollout updated are overdue.
 pub(crate) fn awaited(cx: &Context, documents: &Documents, parent: &store::Rollout) -> u64 {
     let intervals = intervals(documents);
-    let is_recent = |family: &store::OverlayFamily| {
-        let child = documents.rollouts.get(&family.child);
-        child.is_some_and(|it| {
-            now_ms()
-                < it.value.ended_ms
-                    + recorder::PAUSE_MAX_S * 1000
-                    + first_counts_ms(intervals.get(&family.family))
-        })
+    let is_recent = |child: &store::Rollout| {
+        now_ms()
+            < child.ended_ms
+                + recorder::PAUSE_MAX_S * 1000
+                + first_counts_ms(intervals.get(&child.family))
     };
-    if !listed(parent).iter().any(is_recent) {
+    if !newest_children(documents, parent).any(|it| is_recent(&it.value)) {
         return 0;
     }
     let leaks = of_versions(

@@ -11,6 +11,7 @@
 pub mod approvals;
 pub mod authority;
 pub(crate) mod baseline;
+pub(crate) mod beside;
 pub mod checks;
 pub mod compose;
 pub mod defaults;

@@ -185,7 +185,10 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         Waiting::EarlierRole { .. } | Waiting::Canary { .. } => Kind::Role,
         Waiting::EarlierWave { .. } => Kind::Wave,
         Waiting::Freeze { .. } => Kind::Freeze,
-        Waiting::Converging { .. } | Waiting::Families { .. } => Kind::Members,
+        Waiting::Converging { .. }
+        | Waiting::Families { .. }
+        | Waiting::Masking { .. }
+        | Waiting::OpenRollout { .. } => Kind::Members,
         Waiting::Quota { .. } | Waiting::Backlog { .. } => Kind::Quota,
         Waiting::Unreachable { .. } => Kind::Unreachable,
         Waiting::Soak { .. } => Kind::Soak,

@@ -11,6 +11,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 mod verdict;
+pub mod workload;
 
 use otelconfig::add::sensitive::gap::Gap;
 use serde::{Deserialize, Serialize};

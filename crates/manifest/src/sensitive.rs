@@ -201,6 +201,7 @@ fn generate(overlay: &mut Overlay, written: Sensitive, oldest: Version) {
     overlay.sensitive = Some(Sensitive {
         counter: generated.counter,
         generated_tests: generated.tests.len(),
+        oldest_matchers: generated.native.as_ref().map_or(0, |_| sensitive::MATCHERS),
         native_config: yaml(generated.native),
         ..written
     });
@@ -231,7 +232,10 @@ pub fn why_outdated(overlay: &Overlay) -> Option<&'static str> {
 fn differs_only_in_counter(current: &Overlay, stored: &Overlay) -> bool {
     let native = |overlay: &Overlay| {
         let it = overlay.sensitive.as_ref()?;
-        Some(it.native_config.replace(&format!("{:08x}", it.counter), ""))
+        Some((
+            it.native_config.replace(&format!("{:08x}", it.counter), ""),
+            it.oldest_matchers,
+        ))
     };
     (&current.config, &current.tests, &current.insert)
         == (&stored.config, &stored.tests, &stored.insert)

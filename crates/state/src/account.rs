@@ -208,6 +208,30 @@ pub(crate) fn reopen_queues(account: &mut store::Account) {
         .retain(|it| kind(it) != LossKind::Stranded || it.to_ms < account.opened_ms);
 }
 
+/// Remembers the disk queues that a stop leaves behind, until a collector has opened and emptied them.
+pub(crate) fn note_abandoned(account: &mut store::Account, stop: &store::Stop, now_ms: u64) {
+    const ABANDONED_MAX: usize = 32;
+
+    let is_empty = |id: &String| {
+        stop.persistent.contains(id)
+            && !stop.backlogged.contains(id)
+            && !stop.abandoned.contains(id)
+    };
+    account.abandoned.retain(|it| !is_empty(&it.exporter));
+
+    for id in &stop.abandoned {
+        // The earlier time stays, because the oldest records may still be there.
+        if account.abandoned.len() < ABANDONED_MAX
+            && account.abandoned.iter().all(|it| it.exporter != *id)
+        {
+            account.abandoned.push(store::AbandonedQueue {
+                exporter: id.clone(),
+                at_ms: now_ms,
+            });
+        }
+    }
+}
+
 /// Enters the backlog that an agent left on its disk at `left_ms`.
 pub(crate) fn strand(
     account: &mut store::Account,

@@ -73,6 +73,8 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.OUTAGE:
     case ReasonKind.BACKLOG:
       return agents
+    case ReasonKind.MASKING:
+      return <LinkButton to={paths.overlay(name)}>Show the overlay</LinkButton>
     case ReasonKind.FREEZE:
       return <LinkButton to="/freezes">Show freezes</LinkButton>
     case ReasonKind.QUOTA:

@@ -1,6 +1,8 @@
 //! The families of an overlay's rollout as the API shows them.
 
-use control::revisions::overlay_progress::{ParentProgress, is_urgent, listed, results};
+use control::revisions::overlay_progress::{
+    ParentProgress, is_urgent, listed, newest_children, results,
+};
 use fleet::bucket::{Bucket, Counts};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::State;
@@ -19,8 +21,8 @@ impl Api {
         parent: &store::Rollout,
     ) -> Vec<Located<Waiting>> {
         let mut checks = Vec::new();
-        for family in listed(parent) {
-            for waiting in self.node.waiting.of(&family.child) {
+        for child in listed(parent).iter().flat_map(OverlayFamily::children) {
+            for waiting in self.node.waiting.of(child) {
                 if matches!(
                     waiting.reason,
                     Waiting::ManualApproval { .. } | Waiting::Promotion
@@ -36,9 +38,7 @@ impl Api {
     /// The difference for which one of a parent's children has paused. `None` for any other rollout.
     pub(super) fn question_of_children(&self, parent: &store::Rollout) -> Option<Located<Waiting>> {
         let documents = self.node.control.read();
-        let children = listed(parent).iter();
-        let children = children.filter_map(|it| documents.rollouts.get(&it.child));
-        question(children.map(|it| &*it.value)).map(Into::into)
+        question(newest_children(&documents, parent).map(|it| &*it.value)).map(Into::into)
     }
 
     /// The fields of a parent that come from its families.
@@ -59,24 +59,27 @@ impl Api {
                 status.status = final_status(parent, family, progress.child(family));
             }
             let mut view = family_view(documents, &progress, parent, family, status.status);
-            let child = progress.child(family).filter(|it| it.prepared);
-            match child.zip(figures.counted.get(&family.child)) {
-                Some((child, counted)) => {
-                    let counts = counted.observed.total();
-                    if view.status() == FamilyStatus::Running {
-                        let waiting = self.node.waiting.of(&child.id);
-                        view.detail = waiting.first().map(ToString::to_string).unwrap_or_default();
-                    }
-                    add_counts(&mut view, child, &counts);
-                    total.merge(&counts);
-                    errors.extend(
-                        super::errors(child, &[])
-                            .into_iter()
-                            .filter(|_| view.failed > 0),
-                    );
+            let children = progress.children(family).filter(|it| it.prepared);
+            let counted =
+                Vec::from_iter(children.filter_map(|it| Some((it, figures.counted.get(&it.id)?))));
+            if !counted.is_empty() {
+                view.members = 0;
+            } else if !status.status.is_settled() {
+                waiting += family.agents;
+            }
+            for (child, counted) in counted {
+                let counts = counted.observed.total();
+                if view.status() == FamilyStatus::Running && view.rollout == child.id {
+                    let waiting = self.node.waiting.of(&child.id);
+                    view.detail = waiting.first().map(ToString::to_string).unwrap_or_default();
                 }
-                None if status.status.is_settled() => {}
-                None => waiting += family.agents,
+                add_counts(&mut view, child, &counts);
+                total.merge(&counts);
+                errors.extend(
+                    super::errors(child, &[])
+                        .into_iter()
+                        .filter(|_| view.failed > 0),
+                );
             }
             failed += view.failed;
             shown.extend((status.status != Status::Gone).then_some(view));
@@ -117,10 +120,13 @@ fn question<'a>(children: impl Iterator<Item = &'a store::Rollout>) -> Option<Wa
 }
 
 fn add_counts(view: &mut api::FamilyProgress, child: &store::Rollout, counts: &Counts) {
-    (view.members, view.failed) = (counts.members(), super::failed(child, counts));
-    view.converged = counts.of(Bucket::Unchanged);
+    view.members += counts.members();
+    view.failed += super::failed(child, counts);
+    view.converged += counts.of(Bucket::Unchanged);
     if view.status() == FamilyStatus::RolledBack && child.roll_back.is_some() {
-        view.revision = child.from;
+        if view.rollout == child.id {
+            view.revision = child.from;
+        }
         view.converged += counts.of(Bucket::Returned) + counts.of(Bucket::Waiting);
     } else {
         view.converged += counts.of(Bucket::Converged);
@@ -189,7 +195,7 @@ fn family_view(
         status: status.into(),
         detail,
         stage: family.stage,
-        rollout: family.child.clone(),
+        rollout: child.map_or(&family.child, |it| &it.id).clone(),
         revision: child.map_or(0, |it| it.to),
         members: family.agents,
         skipped_by: family.skipped_by.clone(),

@@ -89,6 +89,15 @@ pub async fn run(args: LeaksArgs, client: &Client, out: Output) -> Result<(), Fa
         let incident = client
             .call("explain the incident", Overlays::explain_incident, &request)
             .await?;
+        if !incident
+            .explanations
+            .iter()
+            .any(|it| it.text == request.text.trim())
+        {
+            crate::output::notice(
+                "Part of the explanation looked like a secret, and was hidden. To keep it, reword it and explain again.",
+            );
+        }
         return out.show(&incident, render::incidents::incident);
     }
 

@@ -73,23 +73,23 @@ pub(super) fn of(
 
 fn covered(listed: Listed, leaks: &Leaks) -> Covered {
     let incidents = leaks.report.incidents.iter().filter(|it| {
-        let may_include = it.has_unnamed
-            && listed
-                .stays_s
-                .iter()
-                .any(|[from_s, to_s]| it.overlaps(*from_s, *to_s));
-        (it.families.is_empty() || it.families.contains(&listed.family)) && may_include
-            || it.listed_as.contains(&listed.name)
+        let mut times = listed.stays_s.iter().chain(&listed.assumed_s);
+        let may_include = it.has_unnamed && times.any(|[from_s, to_s]| it.overlaps(*from_s, *to_s));
+        (it.families.is_empty() || it.families.contains(&listed.family))
+            && (may_include || it.listed_as.contains(&listed.name))
     });
+    let times = |all: &[[u64; 2]]| {
+        all.iter()
+            .map(|it| it.map(|at_s| second(at_s * 1000)))
+            .collect()
+    };
     Covered {
+        assumed: times(&listed.assumed_s),
+        left_scope: times(&listed.left_scope_s),
         excepted: listed.is_excepted,
         incidents: incidents.map(|it| it.id()).collect(),
         intermittent: listed.is_intermittent,
-        times: listed
-            .stays_s
-            .iter()
-            .map(|it| it.map(|at_s| second(at_s * 1000)))
-            .collect(),
+        times: times(&listed.stays_s),
         family: listed.family,
         name: listed.name,
     }

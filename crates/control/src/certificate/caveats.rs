@@ -2,6 +2,7 @@
 
 use fleet::bucket::Bucket;
 use formats::certificate::document::Caveat;
+use partition::control::Documents;
 use primitives::wording::plural;
 use proto::api;
 use proto::store;
@@ -56,7 +57,8 @@ fn dropped(rollout: &store::Rollout) -> Option<Caveat> {
 fn first_completed(cx: &Context, rollout: &store::Rollout) -> Option<store::Rollout> {
     let documents = cx.control.read();
     let earlier = failures::earlier_attempts(&documents, rollout).into_iter();
-    let completed = earlier.filter(|(it, _)| it.state() == store::RolloutState::Completed);
+    let completed = earlier
+        .filter(|(it, _)| it.state() == store::RolloutState::Completed && !it.updates_target);
     let mut repeated =
         completed.filter(|(it, _)| failures::has_same_original(&documents, it, rollout));
     repeated.next_back().map(|(it, _)| it.clone())
@@ -88,18 +90,33 @@ fn untested(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
         had_none && !unchanged.contains(&role.role) && waves.all(|it| it.of(Bucket::Converged) == 0)
     };
     let detail = "no agent was updated, so none has tested its config";
-    let roles = rollout.roles.iter().filter(is_untested);
+    // The open rollout tests the roles of its target that it has yet to reach.
+    let roles = rollout
+        .roles
+        .iter()
+        .filter(|_| !rollout.updates_target)
+        .filter(is_untested);
     roles
         .map(|it| caveat(NOT_VERIFIED, format!("role {}", it.role), detail))
         .collect()
 }
 
+/// The approvals of a rollout's target. One that was composed again has those of its original, and a child has none of its own.
+pub(super) fn given<'d>(
+    documents: &'d Documents,
+    rollout: &store::Rollout,
+) -> &'d [store::Approval] {
+    let target = documents
+        .numbered(&rollout.family, rollout.to)
+        .filter(|_| rollout.parent.is_empty());
+    target.map_or(&[], |it| &documents.original(it).given)
+}
+
 /// The approvals that may not have come from another person.
 fn approvals(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     let documents = cx.control.read();
-    let revision = documents.revision(&rollout.family, rollout.to);
-    let given = revision.iter().flat_map(|it| &it.value.given);
-    given
+    given(&documents, rollout)
+        .iter()
         .filter(|approval| !approval.caveat.is_empty())
         .map(|approval| Caveat {
             by: approval.by.clone(),

@@ -72,7 +72,7 @@ pub(super) fn add_to_statement(
             .filter(|it| seen.insert(it.clone())),
     );
     found.append(&mut statement.caveats);
-    found.extend(of_children(cx, documents, &overlay.families)?);
+    found.extend(of_children(cx, documents, &overlay.families, planned)?);
     if found.len() > CAVEATS_MAX {
         let detail = format!(
             "{} did not fit: see the families' own certificates",
@@ -344,16 +344,30 @@ fn of_children(
     cx: &Context,
     documents: &Documents,
     families: &[Family],
+    planned: &[store::OverlayFamily],
 ) -> Result<Vec<Caveat>, Fatal> {
+    let of_stable = families
+        .iter()
+        .filter(|it| it.status != SKIPPED)
+        .filter_map(|family| {
+            // A family that had this version already keeps the caveats of the rollout that last changed it.
+            let child: &str = match documents.last_completed(&family.name) {
+                _ if !family.rollout.is_empty() => &family.rollout,
+                Some(earlier) if family.status == UPDATED => &earlier.id,
+                _ => return None,
+            };
+            Some((family.name.as_str(), child))
+        });
+    let of_targets = planned.iter().filter_map(|it| {
+        let child = documents.rollouts.summary(&it.target_child)?;
+        child
+            .is_completed()
+            .then_some((it.family.as_str(), &*child.id))
+    });
+
     let view = cx.control_ledger.view()?;
     let mut shared: BTreeMap<Caveat, Vec<&str>> = BTreeMap::new();
-    for family in families.iter().filter(|it| it.status != SKIPPED) {
-        // A family that had this version already keeps the caveats of the rollout that last changed it.
-        let child: &str = match documents.last_completed(&family.name) {
-            _ if !family.rollout.is_empty() => &family.rollout,
-            Some(earlier) if family.status == UPDATED => &earlier.id,
-            _ => continue,
-        };
+    for (family, child) in of_stable.chain(of_targets) {
         let stored = view.get::<store::Certificate>(table::CERTIFICATE, child.as_bytes())?;
         let stated =
             stored.and_then(|(_, it)| serde_json::from_str::<Statement>(&it.statement).ok());
@@ -367,7 +381,7 @@ fn of_children(
             )],
         };
         for caveat in found {
-            shared.entry(caveat).or_default().push(&family.name);
+            shared.entry(caveat).or_default().push(family);
         }
     }
     let attributed = |(caveat, families): (Caveat, _)| Caveat {

@@ -138,7 +138,9 @@ fn in_force<'d>(
     let all = documents.rollouts.summaries();
     for rollout in all.filter(|it| (1..period.to_ms).contains(&it.started_ms)) {
         let own = by_family.entry(&rollout.family).or_default();
-        if !(1..period.from_ms).contains(&rollout.ended_ms) {
+        let ended_before = (1..period.from_ms).contains(&rollout.ended_ms);
+        // A child beside an open rollout covers only a part of its family, so it replaces no earlier rollout.
+        if !ended_before || rollout.is_completed() && rollout.is_beside {
             own.push(rollout);
         } else if rollout.is_completed() {
             *own = vec![rollout];

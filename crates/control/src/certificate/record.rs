@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
-use fleet::desired_state::{Condition, RevisionNumber, Snapshot, SnapshotRole};
+use fleet::desired_state::{Condition, RevisionNumber, Snapshot, SnapshotFamily, SnapshotRole};
 use fleet::offer::Reported;
 use formats::certificate::document::{
     Approval, Caveat, Kind, Line, Role, Statement, StatusCount, TREE,
@@ -17,6 +17,7 @@ use proto::store::{self, Link, Write};
 use state::control::overlays::uses;
 use state::inventory::{List, Row};
 use state::ledger::unchanged;
+use state::partition::subject_of;
 
 use super::caveats::{NOT_VERIFIED, caveat};
 use super::lines::{NOT_APPLIED, PartitionLines, line, position};
@@ -189,6 +190,7 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
             *statuses.entry(&line.status).or_default() += 1;
         }
     }
+    let given = super::caveats::given(&cx.control.read(), rollout).to_vec();
     let (revision, cluster) = {
         let documents = cx.control.read();
         let revision = documents.revision(&rollout.family, rollout.to);
@@ -198,7 +200,7 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
             identity.map(|doc| hex::encode(&doc.value.id)),
         )
     };
-    let approvals = revision.given.iter().map(|given| Approval {
+    let approvals = given.iter().map(|given| Approval {
         at: timestamp(given.at_ms),
         by: given.by.clone(),
         plan: given.plan_name.clone(),
@@ -264,7 +266,7 @@ impl Query for Evidence {
             // `Unchanged` was decided when the rollout opened, and the agent may have reported something else since.
             let still_runs = || {
                 row.zip(role)
-                    .is_some_and(|(row, role)| has_applied(row, role))
+                    .is_some_and(|(row, role)| has_applied(row, family, role))
             };
             let (kind, status) = match member.bucket {
                 Bucket::Unchanged if !still_runs() => (Kind::Exception, NOT_APPLIED),
@@ -351,7 +353,7 @@ impl Evidence {
             None if conditions().iter().any(is_late) => Kind::LateJoiner,
             None => Kind::LeftOut,
         };
-        let status = match has_applied(row, role) {
+        let status = match has_applied(row, snapshot.family(&self.rollout.family), role) {
             true if self.is_not_upgraded(Some(row)) => NOT_UPGRADED,
             true => "applied",
             false => NOT_APPLIED,
@@ -387,6 +389,8 @@ fn certified_role(role: &SnapshotRole) -> Role {
 /// The status of an agent that runs the config on another collector version than its role names.
 const NOT_UPGRADED: &str = "not upgraded";
 
-fn has_applied(row: &Row, role: &SnapshotRole) -> bool {
-    matches!(row.reported, Some((hash, Reported::Applied)) if role.delivers(hash))
+/// A role also delivers its config without an add-on, which is not this revision for an agent that the add-on selects.
+fn has_applied(row: &Row, family: Option<&SnapshotFamily>, role: &SnapshotRole) -> bool {
+    let own = family.and_then(|it| subject_of(row, None).kept_delivery(it, role));
+    own.is_some_and(|hash| row.reported == Some((hash, Reported::Applied)))
 }

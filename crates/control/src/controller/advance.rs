@@ -1,6 +1,6 @@
 //! Plans the next steps of an observed rollout, and commits them.
 
-use fleet::reasons::Located;
+use fleet::reasons::{Located, Waiting};
 use fleet::rollout::{EVIDENCE_AGE_MS_MAX, Observed, Plan, Rollout, Step};
 use partition::client::track;
 use partition::ledger::{ProposeError, entry, put, table};
@@ -15,7 +15,7 @@ use super::steps::apply;
 use super::{missed, overlay, run_blocking};
 use crate::context::{Context, tally};
 use crate::regions;
-use crate::revisions::authority;
+use crate::revisions::{authority, beside};
 use crate::rollout::evidence;
 
 /// Plans from what the pass has seen, plans again if agents have come or gone, and commits the steps if it may.
@@ -40,6 +40,15 @@ pub(super) async fn advance(
     if let Some(reason) = authority::awaited_without_waves(&stored, rollout, &observed) {
         next.steps.clear();
         next.waiting = vec![reason.into()];
+    }
+    if next.steps.contains(&Step::Complete) && beside::awaits_target(&cx.control.read(), &stored) {
+        next.steps.retain(|it| *it != Step::Complete);
+        next.waiting = vec![
+            Waiting::OpenRollout {
+                name: stored.beside.clone(),
+            }
+            .into(),
+        ];
     }
     memory.has_step = !next.steps.is_empty();
     memory.completes = next.steps.contains(&Step::Complete);

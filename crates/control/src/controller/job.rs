@@ -9,8 +9,9 @@ use proto::store::{self, RolloutState};
 
 use super::memory::Memory;
 use super::pass::Open;
-use super::{advance, overlay, prepare, verbs};
+use super::{advance, beside, overlay, prepare, verbs};
 use crate::context::Context;
+use crate::revisions::beside::{awaited_masking, overruling_rollback};
 use crate::revisions::overlay_progress;
 use crate::revisions::pending_approvals::still_missing;
 
@@ -80,6 +81,20 @@ async fn step(open: &mut Open) -> Result<(), ProposeError> {
     {
         return verbs::undo_child(cx, version, stored).await;
     }
+    let overruling = overruling_rollback(&cx.control.read(), &stored).cloned();
+    if let Some(rollback) =
+        overruling.filter(|_| stored.prepared && stored.state() != RolloutState::RollingBack)
+    {
+        return beside::give_way(cx, &open.doc, &rollback).await;
+    }
+    let masking = awaited_masking(&cx.control.read(), &stored);
+    if let Some(masking) = masking.filter(|_| stored.prepared) {
+        // Its members are changing for another reason, so this time proves nothing and must not count as soak.
+        open.memory = None;
+        cx.waiting.write(&stored.id, vec![masking.into()]);
+        return Ok(());
+    }
+
     let waiting = match (open.seen.take(), stored.state(), &open.awaited) {
         (Some((rollout, seen)), ..) => return advance::advance(open, stored, &rollout, seen).await,
         (_, RolloutState::Planned, Some(awaited)) => awaited.clone(),
@@ -89,6 +104,8 @@ async fn step(open: &mut Open) -> Result<(), ProposeError> {
         (_, RolloutState::AwaitingApproval, _) => {
             return Box::pin(await_approval(cx, version, stored)).await;
         }
+        // The masking that it waited for has ended since the pass began.
+        _ if stored.prepared => return Ok(()),
         // It was halted before it had member lists.
         _ => Waiting::NotStarted.into(),
     };

@@ -9,6 +9,7 @@
 //! | Choose what to do for one family | `job` |
 //! | Build a planned rollout's member lists, and open it | `prepare` |
 //! | Start the children of an overlay's rollout | `overlay` |
+//! | Hand a child's result to the open rollout that has waited for it | `beside` |
 //! | Plan the steps of any other rollout | `advance`, which calls [`fleet::rollout::plan()`] through `churn` |
 //! | Turn those steps into one entry | `steps` |
 //!
@@ -20,6 +21,7 @@
 //! fetched again after failover.
 
 mod advance;
+mod beside;
 mod churn;
 pub mod inheritance;
 mod job;
@@ -34,6 +36,7 @@ mod quotas;
 pub(crate) mod replaced;
 mod roster;
 mod steps;
+pub(crate) mod succession;
 mod tokens;
 pub mod verbs;
 

@@ -2,31 +2,28 @@
 //!
 //! The overlay's rollout, the parent, is a `Rollout` without roles, so approvals, previews, restore and retention need no
 //! second form. A child is an ordinary rollout. It has no preview of its own, and takes no agents from other families.
+//! A family with an open rollout gets [two children](crate::revisions::beside) if the overlay masks.
 //!
 //! Each pass derives a family's status from its stable revision and its rollouts, then starts children until the open
 //! stage is full. A rollback changes only the version that each family must end with. The entry that stops one child
 //! also halts the parent and the other children, so one fence covers them.
 
+mod children;
+
 use fleet::reasons::{Cause, Waiting};
-use fleet::rollout::{PlanSpec, State, rollback_plan};
+use fleet::rollout::State;
 use otelconfig::add::overlay::stages::{self, Status};
-use partition::control::files;
-use partition::control::{Doc, Documents, plan_to_store, revision_key, rollout_state};
+use partition::control::{Doc, Documents, revision_key, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use prost::Message;
 use proto::store::{self, Entry, OverlayFamily, RolloutState};
 use state::ledger::unchanged;
 
-use super::prepare::supersede_with;
+use super::succession::supersede_with;
 use super::{promote, set_state, verbs};
 use crate::context::Context;
-use crate::preview::short_id;
-use crate::revisions::compose::with_version;
-use crate::revisions::overlay_progress::{
-    ParentProgress, is_urgent, listed, open_children, results,
-};
+use crate::revisions::overlay_progress::{ParentProgress, is_urgent, listed, open_children};
 use crate::revisions::pending_approvals::still_missing;
-use crate::rollout::evidence::checks_leaks;
 use crate::survey::withheld::{self, CountWithheld};
 
 /// Further children start in the next pass once an entry is this large. The log accepts four times as much.
@@ -167,7 +164,7 @@ async fn start_children(
         let before = families[at].clone();
         let mut own = entry(vec![], vec![]);
         let family = &mut families[at];
-        let has_tested = start_child(cx, progress, family, stage, &mut own).await;
+        let has_tested = children::start(cx, progress, family, stage, &mut own).await;
         // A large child waits for an entry of its own.
         if !change.writes.is_empty() && own.encoded_len() > BATCH_BYTES {
             *family = before;
@@ -213,166 +210,6 @@ fn failure_detail(progress: &ParentProgress<'_>, family: &OverlayFamily) -> Stri
         Some(child) if family.error.is_empty() => child.cause.clone(),
         _ => family.error.clone(),
     }
-}
-
-/// Adds a child to `change`, or sets the family's error. Returns whether it had to run leak tests.
-async fn start_child(
-    cx: &Context,
-    progress: &ParentProgress<'_>,
-    family: &mut OverlayFamily,
-    stage: u32,
-    change: &mut Entry,
-) -> bool {
-    let documents = progress.documents;
-    let parent = progress.parent;
-    let wanted = progress.wanted(family);
-    let back = progress.is_return(family);
-    let (Some(head), Some(stable)) = (
-        documents.families.get(&family.family),
-        documents.stable_revision(&family.family),
-    ) else {
-        return false;
-    };
-
-    let overlay = documents.overlay(&parent.family, wanted);
-    let revision = match with_version(
-        documents,
-        stable,
-        &parent.family,
-        overlay.as_ref().map(|it| (wanted, it)),
-    ) {
-        Ok(revision) => revision,
-        Err(error) => {
-            family.error = error.to_string();
-            return false;
-        }
-    };
-
-    if let Some(why) = crate::preview::overlay::fit::too_large(documents, stable, &revision) {
-        family.error = why;
-        return false;
-    }
-
-    // The family's config has changed since the preview, or the family is new.
-    let must_test = parent.roll_back.is_none() && !is_tested(family, &revision);
-    if must_test {
-        let (results, failure) =
-            crate::preview::overlay::test(cx, documents, &parent.family, &revision).await;
-        family.tests = results.iter().map(|it| it.encode_to_vec().into()).collect();
-        family.error = failure.filter(|_| !back).unwrap_or_default();
-    }
-
-    if family.error.is_empty() {
-        let child = child_of(documents, parent, stable, &revision, back);
-        family.child.clone_from(&child.id);
-        family.retry = false;
-        if parent.roll_back.is_none() {
-            family.stage = stage;
-        }
-        add_child(documents, head, &revision, &child, change);
-    }
-    must_test && results(family).any(|it| it.binary.is_some())
-}
-
-/// Whether every role's config has stored results, and none of them is a failure.
-fn is_tested(family: &OverlayFamily, revision: &store::Revision) -> bool {
-    let results: Vec<_> = results(family).collect();
-    let has_result = |role: &store::Role| {
-        let hash = files::delivery(&role.config).to_hex();
-        results
-            .iter()
-            .any(|it| it.role == role.name && it.delivery_hash == hash)
-    };
-    revision.roles.iter().all(has_result)
-        && results
-            .iter()
-            .all(|it| it.outcome() != proto::api::TestOutcome::Failed)
-}
-
-fn child_of(
-    documents: &Documents,
-    parent: &store::Rollout,
-    stable: &store::Revision,
-    revision: &store::Revision,
-    back: bool,
-) -> store::Rollout {
-    let progress = |role: &store::Role| store::RoleProgress {
-        role: role.name.clone(),
-        ..store::RoleProgress::default()
-    };
-    let mut child = store::Rollout {
-        id: format!("ro-{:011x}-{}", now_ms(), short_id()),
-        parent: parent.id.clone(),
-        family: revision.family.clone(),
-        from: stable.number,
-        to: revision.number,
-        plan: match parent.roll_back {
-            Some(_) => Some(plan_to_store("rollback", &undo_plan())),
-            None => parent.plan.clone(),
-        },
-        state: RolloutState::Planned.into(),
-        actor: parent.actor.clone(),
-        roles: revision.roles.iter().map(progress).collect(),
-        created_ms: now_ms(),
-        opening_epoch: documents.epoch().0,
-        back,
-        skipped_regions: parent.skipped_regions.clone(),
-        flow_by_default: state::control::metrics_interval_ms(revision).is_some(),
-        checks_leaks: parent.roll_back.is_none()
-            && checks_leaks(documents, revision, &parent.family),
-        ..store::Rollout::default()
-    };
-
-    child.set_reasons([Cause::Requested {
-        actor: parent.actor.clone(),
-    }
-    .into()]);
-    child
-}
-
-/// One canary, then all agents. Like the rollback of a family's own rollout, it does not soak.
-fn undo_plan() -> PlanSpec {
-    let mut plan = rollback_plan();
-    for wave in &mut plan.waves {
-        wave.soak_ms = 0;
-    }
-    plan
-}
-
-/// The write of the family conflicts with any start or apply that this snapshot has missed.
-fn add_child(
-    documents: &Documents,
-    head: &Doc<store::Family>,
-    revision: &store::Revision,
-    child: &store::Rollout,
-    change: &mut Entry,
-) {
-    let name = &child.family;
-    if documents.revision(name, revision.number).is_none() {
-        documents.put_revision(revision.clone(), &mut change.writes);
-    }
-
-    let family = store::Family {
-        target: child.to,
-        ..store::Family::clone(&head.value)
-    };
-    change
-        .writes
-        .push(put(table::FAMILY, name.as_str(), head.version, &family));
-
-    change
-        .writes
-        .push(put(table::ROLLOUT, child.id.as_str(), 0, child));
-    let detail = format!(
-        "family {name} revision {}, composed from revision {} for rollout {}",
-        child.to, child.from, child.parent
-    );
-    change.acts.push(act(
-        "controller",
-        "rollout.start",
-        format!("rollout/{}", child.id),
-        detail,
-    ));
 }
 
 /// `None` if a partition did not respond. The next pass tries again.
@@ -453,7 +290,9 @@ async fn finish(
 /// Keeps the earlier reasons, which say why the rollback started.
 fn mark_rolled_back(parent: &mut store::Rollout) {
     let earlier = parent.reasons();
-    let started = listed(parent).iter().filter(|it| !it.child.is_empty());
+    let started = listed(parent)
+        .iter()
+        .filter(|it| it.children().next().is_some());
     let done = started.count() as u64;
     set_state(parent, State::RolledBack, Cause::OverlayRolledBack { done });
     parent.set_reasons(earlier.into_iter().chain(parent.reasons()));
@@ -485,16 +324,17 @@ pub(crate) async fn halt(
     } else {
         &decided.parent
     };
-    let (change, siblings) = with_halts(&cx.control.read(), change, parent, stopped);
+    let (change, siblings) = with_halts(&cx.control.read(), change, [parent, &decided.id], stopped);
     cx.propose_with_children(change, siblings)
         .await
         .map(|()| true)
 }
 
+/// `change` has the writes of the `decided` rollout, unless that is the parent.
 fn with_halts(
     documents: &Documents,
     mut change: Entry,
-    parent: &str,
+    [parent, decided]: [&str; 2],
     StoppedFamily { family, detail }: StoppedFamily<'_>,
 ) -> (Entry, Vec<Entry>) {
     let Some(parent) = documents.rollouts.get(parent) else {
@@ -508,7 +348,7 @@ fn with_halts(
     };
 
     let siblings = open_children(documents, &parent.value)
-        .filter(|it| it.value.family != family && moves(&it.value));
+        .filter(|it| it.value.id != decided && moves(&it.value));
     let is_moving = moves(&parent.value) || parent.value.state() == RolloutState::RollingBack;
     let add_halt = |doc: &Doc<store::Rollout>, mut change| {
         let mut halted = store::Rollout::clone(&doc.value);

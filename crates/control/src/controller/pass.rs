@@ -16,6 +16,7 @@ use super::memory::Memory;
 use crate::context::Context;
 use crate::regions;
 use crate::revisions::authority;
+use crate::revisions::beside::awaited_masking;
 use crate::rollout::members::observe_paced;
 use crate::rollout::{account, counts, evidence};
 
@@ -139,9 +140,13 @@ pub(super) fn is_active(rollout: &Rollout) -> bool {
 /// The `unread` partitions could not be synced. `awake_ms` is for how long this process has run.
 pub(super) fn observe_all(mut open: Vec<Open>, unread: Vec<String>, awake_ms: u64) -> Vec<Open> {
     let (count, batch) = (open.len(), Batch::missing(unread));
-    let listed = open
-        .iter_mut()
-        .filter(|it| it.doc.value.prepared && it.doc.value.overlay.is_none());
+    let is_judged = |it: &Open| {
+        let stored = &*it.doc.value;
+        stored.prepared
+            && stored.overlay.is_none()
+            && awaited_masking(&it.cx.control.read(), stored).is_none()
+    };
+    let listed = open.iter_mut().filter(|it| is_judged(it));
     let mut listed = Vec::from_iter(listed.map(|it| (it.begin(awake_ms, count), it)));
     // Those that wait to take a step go first, but leave turns for the others. Waves go before completions, which change no agent.
     listed.sort_by_key(|(_, it)| {

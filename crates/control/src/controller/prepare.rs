@@ -14,7 +14,7 @@
 //! preparation rebuilds the lists.
 
 mod lists;
-mod succession;
+mod recompose;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,14 +31,15 @@ use proto::store::{self, Member, RolloutState};
 use proto::uid::Uid;
 use state::inventory::Columns;
 
-pub use succession::{rollback_target, supersede_with};
-
-use super::run_blocking;
 use super::steps::{ended_counts, set_state};
+use super::succession::{self, supersede_with};
 use super::verbs::abort;
+use super::{beside, run_blocking};
 use crate::context::Context;
 use crate::documents::lookup;
 use crate::preview;
+use crate::revisions::beside::{awaited_masking, is_outdated, overruling_rollback};
+use crate::revisions::compose;
 use crate::rollout::members::observe;
 use crate::rollout::window;
 use lists::Lists;
@@ -52,18 +53,21 @@ const BOUND_MS: u64 = 5_000;
 enum NotOpened {
     /// It can never open.
     Abort(String),
-    /// A partition cannot be read, so its members would be missing.
-    Unreadable,
     /// The next pass tries again.
     Later,
+    /// The same, with a reason to show.
+    Waiting(Waiting),
 
     #[from]
     Store(ProposeError),
 }
 
+/// A partition cannot be read, so its members would be missing.
+const UNREADABLE: NotOpened = NotOpened::Waiting(Waiting::StatusUnavailable);
+
 impl From<Unreadable> for NotOpened {
     fn from(_: Unreadable) -> Self {
-        NotOpened::Unreadable
+        UNREADABLE
     }
 }
 
@@ -84,9 +88,8 @@ pub(super) async fn prepare(
     match open(cx, version, stored.clone()).await {
         Ok(()) | Err(NotOpened::Later) => Ok(()),
         Err(NotOpened::Abort(why)) => abort(cx, version, stored, "controller", &why, "").await,
-        Err(NotOpened::Unreadable) => {
-            let waiting = vec![Waiting::StatusUnavailable.into()];
-            cx.waiting.write(&stored.id, waiting);
+        Err(NotOpened::Waiting(reason)) => {
+            cx.waiting.write(&stored.id, vec![reason.into()]);
             Ok(())
         }
         Err(NotOpened::Store(error)) => Err(error),
@@ -95,7 +98,13 @@ pub(super) async fn prepare(
 
 async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<(), NotOpened> {
     let began = partition::runtime::Instant::now();
-    let target = load(&cx.control.read(), &stored)?;
+    let documents = cx.control.read().clone();
+    let target = load(&documents, &stored)?;
+    check_overlays(&documents, &stored)?;
+    if let Some(change) = recompose::entry(&documents, (version, &stored), &target)? {
+        cx.propose_in_turn(change).await?;
+        return Err(NotOpened::Later);
+    }
     check_preview(cx, &stored).await?;
     // A rollback finishes before its rollout is superseded.
     if superseded(&cx.control.read(), &stored)
@@ -138,6 +147,10 @@ async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<
         change
     };
     change.writes.extend(guards);
+    change.writes.extend(compose::stable_overlays_unchanged(
+        &documents,
+        &stored.family,
+    ));
     cx.propose_in_turn(change).await?;
     if replaced.is_some() {
         cx.fence().await?;
@@ -163,6 +176,18 @@ fn load(documents: &Documents, stored: &store::Rollout) -> Result<Target, NotOpe
     }
 }
 
+/// Settles who goes first if an overlay's rollout and the family's own are both open.
+fn check_overlays(documents: &Documents, stored: &store::Rollout) -> Result<(), NotOpened> {
+    if is_outdated(documents, stored) {
+        let why = format!("revision {} is no longer in use", stored.from);
+        return Err(NotOpened::Abort(why));
+    }
+    if overruling_rollback(documents, stored).is_some() {
+        return Err(NotOpened::Later);
+    }
+    awaited_masking(documents, stored).map_or(Ok(()), |it| Err(NotOpened::Waiting(it)))
+}
+
 /// The rollout that this one supersedes, unless it has ended in the meantime.
 fn superseded<'d>(
     documents: &'d Documents,
@@ -179,7 +204,7 @@ async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotO
         return Ok(());
     }
     let gone = || NotOpened::Abort(format!("its preview {} is gone", stored.preview));
-    let before = preview::kept(&cx.control.read(), &stored.preview).ok_or_else(gone)?;
+    let mut before = preview::kept(&cx.control.read(), &stored.preview).ok_or_else(gone)?;
     let request = api::PreviewRequest {
         family: stored.family.clone(),
         revision: stored.to,
@@ -197,7 +222,7 @@ async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotO
     });
     let now = match made.await.ok_or(NotOpened::Later)? {
         Ok(now) => now,
-        Err(preview::Error::Unreadable(_)) => return Err(NotOpened::Unreadable),
+        Err(preview::Error::Unreadable(_)) => return Err(UNREADABLE),
         Err(error) => return Err(NotOpened::Abort(chain(&error))),
     };
     if !now.against.is_empty() && !stored.back {
@@ -206,6 +231,11 @@ async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotO
             stored.to,
             now.against.join("; ")
         )));
+    }
+    // Its target may have been composed again since, which must still give the previewed diffs.
+    let original = |number| cx.control.read().original_number(&stored.family, number);
+    if original(before.revision) == original(stored.to) {
+        before.revision_hash.clone_from(&now.kept.revision_hash);
     }
     match preview::differences(&before, &now.kept).join("; ") {
         differences if differences.is_empty() => Ok(()),
@@ -219,7 +249,7 @@ async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotO
 async fn sync_partitions(cx: &Context) -> Result<(), NotOpened> {
     match cx.sync_all().await.is_empty() {
         true => Ok(()),
-        false => Err(NotOpened::Unreadable),
+        false => Err(UNREADABLE),
     }
 }
 
@@ -323,19 +353,21 @@ fn opening(
     (stored.prepared, stored.started_ms) = (true, now_ms());
     let agents = stored.roles.iter().map(|role| role.members).sum();
     set_state(stored, State::Running, Cause::Started { agents });
-    // Another rollout may have completed while this one waited for its approvals.
-    stored.from = documents.last_stable(&family.value);
+
+    let mut next = store::Family::clone(&family.value);
+    if stored.beside.is_empty() {
+        // Another rollout may have completed while this one waited for its approvals.
+        stored.from = documents.last_stable(&family.value);
+        (next.rollout, next.target) = (stored.id.clone(), stored.to);
+    }
     let open = replaced.map(|it| &*it.value);
     succession::inherit(documents, stored, (&family.value, revision), open);
-    let next = store::Family {
-        rollout: stored.id.clone(),
-        target: stored.to,
-        ..store::Family::clone(&family.value)
-    };
+
     let mut writes = vec![
         put(table::ROLLOUT, stored.id.as_str(), version, stored),
         put(table::FAMILY, stored.family.as_str(), family.version, &next),
     ];
+    writes.extend(beside::open(documents, stored));
     let mut events = Vec::new();
     if let Some(replaced) = replaced {
         let (write, event) = supersede_with(replaced, State::Superseded, stored, &stored.actor);
@@ -398,11 +430,10 @@ fn validated(
 async fn drop_old_lists(cx: &Context, stored: &store::Rollout) -> Result<(), ProposeError> {
     let old: Vec<String> = {
         let documents = cx.control.read();
-        let all = documents
-            .rollouts
-            .summaries_of(&stored.family)
-            .map(|it| it.id.to_string());
-        all.filter(|id| *id != stored.id).collect()
+        let all = documents.rollouts.summaries_of(&stored.family);
+        let old =
+            all.filter(|it| !it.is_open() && *it.id != *stored.id && *it.id != *stored.beside);
+        old.map(|it| it.id.to_string()).collect()
     };
     let mut dropping = Vec::new();
     // The family's next rollout drops the lists of a region that is left out now.

@@ -52,10 +52,14 @@ pub fn apply(
         && state.is_final()
     {
         let mut next = store::Family::clone(&family.value);
-        if state == State::Completed {
+        if state == State::Completed && stored.beside.is_empty() {
             writes.extend(promote(&documents, &mut next, &stored));
+        } else if state == State::Completed {
+            writes.extend(super::beside::complete(&documents, &mut next, &stored));
         }
-        next.target = documents.target(&next, &stored.id);
+        if !stored.updates_target {
+            next.target = documents.target(&next, &stored.id);
+        }
         stored.ended_ms = now_ms();
         stored.ended_counts = ended_counts(observed);
         let name = stored.family.as_str();
@@ -202,6 +206,10 @@ fn complete(cx: &Context, stored: &mut store::Rollout, observed: &Observed) -> S
     set_state(stored, State::Completed, cause);
     withheld::add_cause(stored, left_out);
     match counts.of(Bucket::Converged) {
+        _ if stored.updates_target => format!(
+            "revision {revision} is the target of rollout {}",
+            stored.beside
+        ),
         0 => format!("revision {revision} is stable; no agent was updated"),
         _ => format!("revision {revision} is stable"),
     }

@@ -14,6 +14,7 @@ use self::overlay::{for_child, retry_families, target_of};
 use super::run_blocking;
 use super::steps::set_state;
 use crate::context::Context;
+use crate::documents::lookup;
 use crate::revisions::overlay_progress;
 use crate::revisions::pending_approvals::still_missing;
 use crate::rollout::members::observe;
@@ -53,7 +54,7 @@ impl Verb {
     fn next(self, documents: &Documents, stored: &store::Rollout) -> State {
         match self {
             Verb::Pause => State::Paused,
-            Verb::Resume if is_halted_in_rollback(stored) => State::RollingBack,
+            Verb::Resume if lookup::is_halted_in_rollback(stored) => State::RollingBack,
             Verb::Resume => {
                 let needs_approval = || still_missing(documents, stored).is_some();
                 State::resumed(stored.prepared, !stored.prepared && needs_approval())
@@ -363,11 +364,6 @@ fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
         }
         _ => format!("see what it waits for with `muster rollout get {id}`"),
     }
-}
-
-/// Whether an operator or a restore halted it while it was rolling back.
-pub(super) fn is_halted_in_rollback(stored: &store::Rollout) -> bool {
-    stored.roll_back.as_ref().is_some_and(|back| back.halted)
 }
 
 /// Empty if the node is stopping, in which case nothing gets stored either.

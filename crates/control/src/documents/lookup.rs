@@ -55,7 +55,7 @@ pub fn rollout<'d>(documents: &'d Documents, id: &str) -> Result<&'d Rollout, No
     found.ok_or_else(|| NotFound::Rollout(id.to_owned()))
 }
 
-/// Newest first. There can be two: one that has begun, and its replacement, which has no member list yet.
+/// Newest first: one that has begun, its replacement, which has no member list yet, and the children that mask beside them.
 pub fn open_rollouts<'d>(
     documents: &'d Documents,
     family: &str,
@@ -78,6 +78,11 @@ pub(crate) fn own_rollouts<'d>(
 
 pub fn is_open(rollout: &Rollout) -> bool {
     !rollout_state(rollout.state()).is_final()
+}
+
+/// Whether an operator or a restore halted it while it was rolling back.
+pub(crate) fn is_halted_in_rollback(rollout: &Rollout) -> bool {
+    rollout.roll_back.as_ref().is_some_and(|back| back.halted)
 }
 
 /// Whether a rollout of the revision has ever completed.

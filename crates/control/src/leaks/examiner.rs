@@ -55,6 +55,11 @@ impl Examined<'_> {
     pub fn is_silent(&self) -> bool {
         self.verdict.is_some_and(|it| it.gap == Some(Gap::Silent))
     }
+
+    /// Whether it was the last pod of a masked workload.
+    pub fn has_vanished(&self) -> bool {
+        self.verdict.is_some_and(|it| it.gap == Some(Gap::Vanished))
+    }
 }
 
 impl<'a> Examiner<'a> {
@@ -113,19 +118,25 @@ impl<'a> Examiner<'a> {
             .zip(&verdicts[COUNTERS..])
             .find(|it| has_counter(it.1, agreement(row)))
             .map(|it| it.0);
+        let escape = match verdicts[OVERLAY] {
+            Verdict::Escapes(it) => Some(it),
+            _ => None,
+        };
         let masking = Masking {
             is_due: agent.is_masking_due(0),
             counter: found.map(|it| Counter {
                 masks: it.masks,
                 is_older: self.is_older(it),
             }),
-            has_patterns: verdicts[PATTERNS].is_met() && !verdicts[WEAKER].is_met(),
+            has_patterns: verdicts[PATTERNS].is_met()
+                && !verdicts[WEAKER].is_met()
+                && escape.is_none(),
             is_sufficient: verdicts[SUFFICIENT].is_met() && !has_drifted(row),
         };
-        let gap = match verdicts[OVERLAY] {
-            Verdict::DebugLog => Gap::DebugLog,
-            _ if is_joining(agent, row, &compliance) => Gap::Starting,
-            _ => Gap::NoOverlay,
+        let gap = match escape {
+            Some(it) => it.gap(),
+            None if is_joining(agent, row, &compliance) => Gap::Starting,
+            None => Gap::NoOverlay,
         };
 
         let is_provisional = matches!(compliance, Compliance::Unknown(_))
@@ -144,30 +155,29 @@ impl<'a> Examiner<'a> {
             counter: found,
         };
 
-        if row.may_run_unseen()
-            && let Some(silent) = self.while_silent(agent, &examined)
-        {
-            examined.verdict = Some(silent);
+        let had_overlay = verdicts[PATTERNS].is_met()
+            || verdicts[SUFFICIENT].is_met()
+            || verdicts[WEAKER].is_met();
+        let absent = match self.must_mask(agent) {
+            // A workload that had left before the overlay reached it is not the overlay's concern.
+            true if row.has_vanished() => {
+                had_overlay.then(|| Protection::Unknown.because(Gap::Vanished))
+            }
+            true if row.may_run_unseen() => while_silent(agent, &examined),
+            _ => None,
+        };
+        if absent.is_some() {
+            examined.verdict = absent;
             examined.is_provisional = false;
         }
         examined
     }
 
-    /// `None` if every config that a lost agent could run masks, or need not.
-    fn while_silent(self, agent: &Agent<'_>, last: &Examined<'_>) -> Option<AgentVerdict> {
-        let masks = self.scope.checks[0]
-            .overlays()
-            .any(|it| it.masking().is_some());
-        if !masks || !agent.is_subject_to(0) || agent.exception(0).is_some() {
-            return None;
-        }
-
-        if agent.may_have_got_worse(0) && agent.is_masking_due(0) {
-            return Some(Protection::Unknown.because(Gap::Silent));
-        }
-        last.verdict
-            .filter(|_| !last.is_provisional)?
-            .while_silent()
+    fn must_mask(self, agent: &Agent<'_>) -> bool {
+        let mut overlays = self.scope.checks[0].overlays();
+        overlays.any(|it| it.masking().is_some())
+            && agent.is_subject_to(0)
+            && agent.exception(0).is_none()
     }
 
     /// For what an agent ran before an offer. `ran` is `None` if that is unknown.
@@ -197,6 +207,16 @@ impl<'a> Examiner<'a> {
         };
         AgentVerdict::of(&agent.judge(0, &config), masking, gap)
     }
+}
+
+/// `None` if every config that a lost agent could run masks.
+fn while_silent(agent: &Agent<'_>, last: &Examined<'_>) -> Option<AgentVerdict> {
+    if agent.may_have_got_worse(0) && agent.is_masking_due(0) {
+        return Some(Protection::Unknown.because(Gap::Silent));
+    }
+    last.verdict
+        .filter(|_| !last.is_provisional)?
+        .while_silent()
 }
 
 fn has_drifted(row: &Row) -> bool {

@@ -21,7 +21,7 @@ pub(crate) fn unreplaced(cx: &Context) -> Vec<Row> {
     let all = read(
         cx,
         &LostAgents {
-            only_unmasked: false,
+            only_recorded: false,
         },
     )
     .into_iter();
@@ -61,8 +61,9 @@ pub(crate) fn read(cx: &Context, query: &LostAgents) -> Vec<LostAgent> {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LostAgents {
-    /// Only those that the recorder has found to lack masking.
-    pub only_unmasked: bool,
+    /// Only those whose time the recorder takes to go on.
+    #[serde(rename = "only_unmasked")]
+    pub only_recorded: bool,
 }
 
 partition::client::register!(LostAgents, "lost_agents");
@@ -72,7 +73,7 @@ impl Query for LostAgents {
 
     fn run(&self, partition: &Partition) -> Vec<Row> {
         let may_run = |row: &&Row| row.may_run_unseen() && !runs_no_collector(row);
-        if !self.only_unmasked {
+        if !self.only_recorded {
             let columns = partition.index().read();
             return columns
                 .agents()

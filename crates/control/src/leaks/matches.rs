@@ -126,7 +126,10 @@ impl Matches {
         let by_config = gaps.filter(|it| {
             it.exposed
                 && it.overlay == overlay
-                && matches!(Gap::of_number(it.gap), Some(Gap::NoOverlay | Gap::DebugLog))
+                && matches!(
+                    Gap::of_number(it.gap),
+                    Some(Gap::NoOverlay | Gap::DebugLog | Gap::ExportedLog | Gap::OlderVersion)
+                )
         });
 
         // One exposure is several gaps if its cause changes.

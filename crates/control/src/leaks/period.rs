@@ -25,18 +25,52 @@ const ROLLOUTS_MAX: usize = 200;
 /// The most that is shown for a period with a gap, however small.
 pub(super) const NEARLY_ALL: f64 = 0.999_99;
 
+/// The time with one cause, worst first. Exposed and unknown time each stand apart, so that no other time adds to them.
 /// `graded` has the part of that time which was not protected.
-fn gap(extent: Extent, cause: u32, [family, region]: [&str; 2], graded: &Graded) -> api::LeakGap {
+fn by_verdict(whole: Extent, cause: u32, place: [&str; 2], graded: &Graded) -> Vec<api::LeakGap> {
+    let mut parts: BTreeMap<Protection, Extent> = BTreeMap::new();
+    for ((protection, _), extent) in graded.iter().filter(|it| it.0.1 == cause) {
+        extent.add_to(&mut parts, protection.stated());
+    }
+    let unjudged = if cause == Gap::Pending as u32 {
+        Protection::Exempt
+    } else {
+        Protection::Protected
+    };
+    let other = parts
+        .keys()
+        .copied()
+        .find(|it| !it.is_incident())
+        .unwrap_or(unjudged);
+    parts.retain(|it, _| it.is_incident());
+
+    // The gaps of whole partitions have no agent time, and are graded without their regions.
+    if whole.agent_ms == 0 {
+        return vec![gap(
+            whole,
+            cause,
+            place,
+            parts.into_keys().next().unwrap_or(other),
+        )];
+    }
+    let agent_ms = whole
+        .agent_ms
+        .saturating_sub(parts.values().map(|it| it.agent_ms).sum());
+    parts.extend((agent_ms > 0).then_some((other, Extent { agent_ms, ..whole })));
+    Vec::from_iter(
+        parts
+            .into_iter()
+            .map(|(verdict, it)| gap(it, cause, place, verdict)),
+    )
+}
+
+fn gap(
+    extent: Extent,
+    cause: u32,
+    [family, region]: [&str; 2],
+    verdict: Protection,
+) -> api::LeakGap {
     let (name, detail) = Gap::words(cause);
-    let is_pending = cause == Gap::Pending as u32;
-    let worst = graded.keys().find(|it| it.1 == cause).map_or(
-        if is_pending {
-            Protection::Exempt
-        } else {
-            Protection::Protected
-        },
-        |it| it.0,
-    );
     api::LeakGap {
         cause: cause.cast_signed(),
         family: family.to_owned(),
@@ -46,7 +80,7 @@ fn gap(extent: Extent, cause: u32, [family, region]: [&str; 2], graded: &Graded)
         agent_ms: extent.agent_ms,
         name: name.to_owned(),
         detail: detail.to_owned(),
-        protection: protection(worst).into(),
+        protection: protection(verdict).into(),
     }
 }
 
@@ -189,7 +223,7 @@ pub(super) fn describe(
         masked: share(total.masked_ms),
         causes: causes
             .iter()
-            .map(|(cause, it)| gap(*it, *cause, [ANY, ""], &graded))
+            .flat_map(|(cause, it)| by_verdict(*it, *cause, [ANY, ""], &graded))
             .collect(),
         gaps,
         rollouts: if request.history {
@@ -214,12 +248,12 @@ fn gaps(
             counts
                 .gaps
                 .iter()
-                .map(|(cause, it)| gap(*it, *cause, [family, ""], &counts.graded)),
+                .flat_map(|(cause, it)| by_verdict(*it, *cause, [family, ""], &counts.graded)),
         );
     }
     for ((cause, region), extent) in &report.gaps {
         extent.add_to(&mut causes, *cause);
-        gaps.push(gap(*extent, *cause, [ANY, region], &report.graded));
+        gaps.extend(by_verdict(*extent, *cause, [ANY, region], &report.graded));
     }
     gaps.sort_by_key(|it| (it.family != ANY, Reverse(it.agent_ms)));
     gaps.truncate(limit);

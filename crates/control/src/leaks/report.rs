@@ -1,7 +1,7 @@
 //! The counts of one overlay by family and agent, and their form in the API.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::protection::Protection;
 use fleet::protection::incident::{self, Incident};
@@ -78,6 +78,15 @@ pub(super) struct Collectors {
     pub stock_now: u64,
     #[serde(default)]
     pub native_now: u64,
+    /// That are lost and may still run, whatever their last config.
+    #[serde(default)]
+    pub assumed_now: u64,
+    /// By family, those that the first masking has yet to reach.
+    #[serde(default)]
+    pub unmasked_now: BTreeMap<String, u64>,
+    /// The workloads whose pods have all left.
+    #[serde(default)]
+    pub vanished: BTreeSet<String>,
 }
 
 /// Time in which one agent was exposed by its config, or unknown.
@@ -223,6 +232,11 @@ impl Report {
         self.collectors.examined_now += other.collectors.examined_now;
         self.collectors.stock_now += other.collectors.stock_now;
         self.collectors.native_now += other.collectors.native_now;
+        self.collectors.assumed_now += other.collectors.assumed_now;
+        self.collectors.vanished.extend(other.collectors.vanished);
+        for (family, collectors) in other.collectors.unmasked_now {
+            *self.collectors.unmasked_now.entry(family).or_default() += collectors;
+        }
         self.unrecorded_s += other.unrecorded_s;
         self.partitions += other.partitions;
         self.complete_s = self.complete_s.into_iter().chain(other.complete_s).min();

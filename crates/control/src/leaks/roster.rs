@@ -7,7 +7,7 @@ use fleet::protection::roster::join;
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::table;
-use proto::store::RosterEntry;
+use proto::store::{RosterEntry, Standing};
 use serde::{Deserialize, Serialize};
 use state::leaks::roster;
 
@@ -21,14 +21,20 @@ pub(crate) struct Roster {
     pub complete_from_s: u64,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Listed {
     pub name: String,
     pub family: String,
     pub is_excepted: bool,
-    /// The starts and ends of its times with an agent, within the period.
+    /// The starts and ends of its times with a connected agent, within the period.
     pub stays_s: Vec<[u64; 2]>,
     pub is_intermittent: bool,
+    /// Its times with a silent agent.
+    #[serde(default)]
+    pub assumed_s: Vec<[u64; 2]>,
+    /// Its times with an agent that had left the scope.
+    #[serde(default)]
+    pub left_scope_s: Vec<[u64; 2]>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,15 +64,24 @@ impl Query for ReadRoster {
             let within = roster::stays(&entry)
                 .map(|[from_s, to_s]| [from_s.max(self.period_s.start), to_s.min(end_s)]);
             let stays_s = Vec::from_iter(within.filter(|[from_s, to_s]| from_s < to_s));
-            if !stays_s.is_empty() && (self.family.is_empty() || self.family == entry.family) {
-                listed.push(Listed {
-                    name: entry.name,
-                    family: entry.family,
-                    is_excepted: entry.excepted,
-                    stays_s,
-                    is_intermittent: entry.intermittent,
-                });
+            if stays_s.is_empty() || !self.family.is_empty() && self.family != entry.family {
+                continue;
             }
+
+            let mut found = Listed::default();
+            match entry.standing() {
+                Standing::Reported => {
+                    (found.stays_s, found.is_intermittent) = (stays_s, entry.intermittent)
+                }
+                Standing::Assumed => found.assumed_s = stays_s,
+                Standing::LeftScope => found.left_scope_s = stays_s,
+            }
+            listed.push(Listed {
+                name: entry.name,
+                family: entry.family,
+                is_excepted: entry.excepted,
+                ..found
+            });
         }
 
         let complete_from_s = Some(recording.roster_from_s).filter(|it| *it != 0)?;
@@ -97,6 +112,8 @@ impl ReadRoster {
                 );
                 let known = by_name.entry(key).and_modify(|it| {
                     it.stays_s.extend(&listed.stays_s);
+                    it.assumed_s.extend(&listed.assumed_s);
+                    it.left_scope_s.extend(&listed.left_scope_s);
                     it.is_intermittent |= listed.is_intermittent;
                 });
                 known.or_insert(listed);
@@ -106,6 +123,8 @@ impl ReadRoster {
         let mut listed = Vec::from_iter(by_name.into_values());
         for it in &mut listed {
             it.is_intermittent |= join(&mut it.stays_s);
+            join(&mut it.assumed_s);
+            join(&mut it.left_scope_s);
         }
         Roster {
             listed,

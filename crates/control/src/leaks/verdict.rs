@@ -1,13 +1,15 @@
 //! Gives a report its verdict, and the facts that are stated beside it. The rules are in `fleet::protection::period`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use fleet::protection::Protection;
 use fleet::protection::period::{Graded, Summary};
+use itertools::Itertools;
 use otelconfig::add::sensitive::gap::Gap;
 use otelconfig::add::sensitive::status::Status;
 use partition::control::Documents;
-use primitives::wording::{duration, plural};
+use primitives::wording::{duration, plural, thousands};
 use proto::api::{self, VerdictNote};
 
 use super::counts::protection;
@@ -50,14 +52,15 @@ pub(super) fn add(
     leaks.verdict = api::LeakVerdict {
         notes: [
             allowed(documents, leaks, versions),
+            Vec::from_iter(not_masked_yet(leaks).filter(|_| summary.masks)),
             apart(leaks, &summary, &total),
             interruptions(leaks, &summary),
         ]
         .concat(),
         agents: named.map(agent).collect(),
         incidents: incidents::shown(cx, leaks, request.limit),
-        protected_share: summary
-            .masks
+        // Time before masking is no part of the share, which would be 100% while most collectors still leak.
+        protected_share: (summary.masks && summary.unmasked_now == 0)
             .then(|| protected_share(leaks, &summary, period)),
         exposed_starts: exposed_starts(leaks, cx, documents, request),
         ..conclude(leaks, &summary)
@@ -186,6 +189,9 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
             .agents(|it| it == Status::Uncounted)
             .saturating_sub(collectors.masked_uncounted_now),
         silent_now: collectors.silent_now,
+        assumed_now: collectors.assumed_now,
+        vanished: collectors.vanished.iter().cloned().collect(),
+        unmasked_now: collectors.unmasked_now.values().sum(),
         uncounted_now: total.agents(|it| matches!(it, Status::Uncounted | Status::Blind)),
         counting_now: collectors.counting_now,
         has_exceptions: total.agents(|it| it == Status::Excepted) > 0,
@@ -289,6 +295,30 @@ fn allowed(
             )
         })
         .collect()
+}
+
+/// The families with the most collectors that masking has yet to reach.
+fn not_masked_yet(leaks: &Leaks) -> Option<VerdictNote> {
+    const FAMILIES_MAX: usize = 10;
+    let all = &leaks.report.collectors.unmasked_now;
+    let largest = all
+        .iter()
+        .sorted_by_key(|it| Reverse(it.1))
+        .take(FAMILIES_MAX);
+    let mut parts = Vec::from_iter(largest.map(|(family, collectors)| match family.as_str() {
+        "" => format!("{} without a family", thousands(*collectors)),
+        _ => format!("{} in {family}", thousands(*collectors)),
+    }));
+    parts.extend(
+        (all.len() > FAMILIES_MAX).then(|| format!("more in {} others", all.len() - FAMILIES_MAX)),
+    );
+
+    (!all.is_empty()).then(|| {
+        note(
+            "not covered",
+            format!("collectors that do not mask yet: {}", parts.join(", ")),
+        )
+    })
 }
 
 /// The time that the verdict makes no claim about.

@@ -175,7 +175,7 @@ pub(super) fn is_due(documents: &Documents, name: &str, is_new: bool) -> Result<
     };
     let is_latest =
         |number| documents.original_number(name, number) == documents.original(latest).number;
-    let newest = lookup::open_rollouts(documents, name).next();
+    let newest = lookup::open_rollouts(documents, name).find(|it| it.beside.is_empty());
     let under_way = newest.filter(|rollout| is_latest(rollout.to));
     let must_start =
         is_new || under_way.is_some_and(|rollout| awaits_outdated_plan(documents, rollout));

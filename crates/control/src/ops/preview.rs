@@ -14,7 +14,7 @@ use proto::store::{self, RevisionState};
 use super::error::Result;
 use super::{regions, validation};
 use crate::context::Context;
-use crate::controller::prepare::rollback_target;
+use crate::controller::succession::rollback_target;
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, Refused};
 use crate::preview::approvals::demanded;

@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::controller::verbs::{Verb, already_applied_to, order};
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, Refused};
-use crate::revisions::overlay_progress::listed;
+use crate::revisions::overlay_progress::newest_children;
 
 const ACTION: &str = "rollout.promote";
 
@@ -51,9 +51,7 @@ pub async fn promote(
         if !state.accepts_manual_checks() && state != State::Completed {
             return Err(Refused::ChecksClosed(id.clone(), state.name()).into());
         }
-        let children = listed(named)
-            .iter()
-            .flat_map(|it| documents.rollouts.get(&it.child));
+        let children = newest_children(documents, named);
         let all: Vec<_> = children.map(|it| &*it.value).chain([named]).collect();
         all.iter().for_each(|it| stage(tx, it, &request.reason));
         match tx.writes.is_empty() && !is_repeated(documents, &all) {
@@ -73,9 +71,7 @@ fn has_question(documents: &Documents, id: &str) -> bool {
     let Some(named) = documents.rollouts.get(id).map(|it| &*it.value) else {
         return false;
     };
-    let mut children = listed(named)
-        .iter()
-        .flat_map(|it| documents.rollouts.get(&it.child));
+    let mut children = newest_children(documents, named);
     asks(named)
         || named.state() == store::RolloutState::Running && children.any(|it| asks(&it.value))
 }

@@ -7,11 +7,10 @@ use fleet::membership::check_reach;
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{PlanSpec, State};
 use partition::control::{Doc, Documents, plan_to_store, rollout_state};
-use partition::ledger::{entry, now_ms, once, table};
+use partition::ledger::{entry, now_ms, once};
 use prost::Message;
 use proto::api::{self, PreviewRequest, StartRolloutRequest};
 use proto::store::{self, RolloutState};
-use state::ledger::unchanged;
 
 use super::error::{Error, Result};
 use super::preview::{
@@ -21,13 +20,14 @@ use super::preview::{
 use super::transaction::Transaction;
 use super::{Caller, overlays, regions, tokens, validation};
 use crate::context::Context;
-use crate::controller::prepare::supersede_with;
+use crate::controller::succession::supersede_with;
 use crate::documents::lookup;
 use crate::documents::refusals::{Conflict, Denied, Invalid, Refused, RevisionName};
 use crate::preview::approvals::demanded;
 use crate::preview::{self, Preview, Purpose, plan_of, short_id};
 use crate::revisions::approvals::check_approvals;
 use crate::revisions::authority::{self, Change};
+use crate::revisions::compose::stable_overlays_unchanged;
 use crate::rollout::failures::{check_empty_roles, check_retestable};
 
 /// A request that has passed the checks against its preview.
@@ -422,12 +422,9 @@ impl Start<'_> {
         {
             tx.put(&revision);
         }
-        // A family without a stable revision gets the stable overlays, so those must not change meanwhile.
-        if revision.overlay.is_none() && documents.stable_revision(&revision.family).is_none() {
-            let heads = documents.overlays.iter();
-            tx.writes.extend(
-                heads.map(|(name, it)| unchanged(table::OVERLAY, name.as_str(), it.version)),
-            );
+        if revision.overlay.is_none() {
+            tx.writes
+                .extend(stable_overlays_unchanged(documents, &revision.family));
         }
         Ok(revision)
     }

@@ -382,6 +382,7 @@ mod tests {
             unchanged: false,
             reachable: true,
             sound: true,
+            healthy: true,
             refuses: false,
             stratum: String::new(),
             delivery: None,

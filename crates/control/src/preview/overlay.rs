@@ -28,7 +28,7 @@ use super::{Error, Preview, Purpose, assign, canary, from_counts, short_id, with
 use crate::context::Context;
 use crate::revisions::compose::{roles, with_version};
 use crate::revisions::overlay_manifest::redacted_manifest;
-use crate::revisions::overlay_progress::{ParentProgress, is_urgent, listed};
+use crate::revisions::overlay_progress::{Base, ParentProgress, is_urgent, listed};
 use crate::revisions::{checks, leak_tests};
 use crate::{compliance, survey, typed};
 
@@ -58,7 +58,9 @@ pub(crate) fn compute(
         .filter_map(PreviewedFamily::composed)
         .collect();
 
-    let reach = survey::preview(cx, documents, &overlay, &revisions);
+    let open_targets = families.iter().filter_map(|it| it.open_target.clone());
+    let open_targets = open_targets.map(|it| (it.family.clone(), it)).collect();
+    let reach = survey::preview(cx, documents, &overlay, &revisions, &open_targets);
     let gaps = compliance::gaps_in(cx, documents, &version, &unchanged);
     let mut findings = Vec::from_iter(fit::not_previewed(documents, &progress.families()));
     let oldest = fit::oldest(&overlay, &reach);
@@ -162,10 +164,7 @@ fn candidates(
 ) -> (Vec<PreviewedFamily>, Vec<OverlayFamily>) {
     let all = progress.families().into_iter();
     let (unchanged, others): (Vec<_>, _) = all.partition(|it| progress.keeps_version(it));
-    let candidate = |family: OverlayFamily| {
-        let wanted = progress.wanted(&family);
-        PreviewedFamily::new(progress.documents, family, overlay, wanted)
-    };
+    let candidate = |family: OverlayFamily| PreviewedFamily::new(progress, family, overlay);
     (others.into_iter().map(candidate).collect(), unchanged)
 }
 
@@ -329,13 +328,15 @@ struct PreviewedFamily {
     shown: FamilyPreview,
     /// `None` if it cannot be composed, or if the family's first rollout is still open.
     revision: Option<store::Revision>,
+    /// The composed target of the open rollout that the overlay would run beside.
+    open_target: Option<store::Revision>,
     /// Its waves, if its agents had to be read to check the plan.
     rollout: Option<Rollout>,
 }
 
 impl PreviewedFamily {
-    fn new(documents: &Documents, stored: OverlayFamily, overlay: &Overlay, wanted: u64) -> Self {
-        let name = &stored.family;
+    fn new(progress: &ParentProgress<'_>, stored: OverlayFamily, overlay: &Overlay) -> Self {
+        let (documents, name) = (progress.documents, &stored.family);
         let mut shown = FamilyPreview {
             family: name.clone(),
             owner: documents
@@ -352,6 +353,7 @@ impl PreviewedFamily {
         let mut revision = None;
         if let Some(stable) = documents.stable_revision(name) {
             shown.revision = stable.number;
+            let wanted = progress.wanted(&stored);
             match with_version(
                 documents,
                 stable,
@@ -368,7 +370,20 @@ impl PreviewedFamily {
             }
         }
 
+        let mut open_target = None;
+        if let Some(target) = progress.revision(&stored, Base::Target) {
+            match composed(progress, &stored, target) {
+                Ok(composed) => open_target = Some(composed),
+                Err(why) if shown.blocked.is_empty() => {
+                    shown.blocked =
+                        format!("{why} (in r{}, which is being rolled out)", target.number);
+                }
+                Err(_) => {}
+            }
+        }
+
         PreviewedFamily {
+            open_target,
             stored,
             shown,
             revision,
@@ -467,6 +482,28 @@ impl PreviewedFamily {
             .map(warning)
             .collect()
     }
+}
+
+/// One of a family's revisions with the version of the overlay that the family is to get. The error is for display.
+pub(crate) fn composed(
+    progress: &ParentProgress<'_>,
+    family: &OverlayFamily,
+    from: &store::Revision,
+) -> Result<store::Revision, String> {
+    let (documents, name, wanted) = (
+        progress.documents,
+        &progress.parent.family,
+        progress.wanted(family),
+    );
+    let overlay = documents.overlay(name, wanted);
+    let revision = with_version(
+        documents,
+        from,
+        name,
+        overlay.as_ref().map(|it| (wanted, it)),
+    );
+    let revision = revision.map_err(|it| it.to_string())?;
+    fit::too_large(documents, from, &revision).map_or(Ok(revision), Err)
 }
 
 fn merged(role: &store::Role) -> Value {

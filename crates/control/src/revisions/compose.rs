@@ -14,11 +14,12 @@ use partition::control::overlays::leak_tests_to_store;
 use partition::control::overlays::{authored_hash, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::control::{policy_to_store, settings_to_store, variables};
-use partition::ledger::now_ms;
+use partition::ledger::{now_ms, table};
 use partition::merged_config;
 use primitives::digest::Digest;
 use proto::api::{self, FindingKind};
 use proto::store::{self, OverlayUse, RevisionState};
+use state::ledger::unchanged;
 
 use super::{checks, defaults};
 
@@ -32,6 +33,15 @@ fn required(documents: &Documents, family: &str, owner: &str, roles: &[Role]) ->
         .filter(|(_, it)| it.selects(family, owner));
     selecting
         .map(|(version, it)| use_of(&it, version, roles))
+        .collect()
+}
+
+/// A family without a stable revision gets the stable overlays, so those must not change while its rollout starts.
+pub(crate) fn stable_overlays_unchanged(documents: &Documents, family: &str) -> Vec<store::Write> {
+    let is_new = documents.stable_revision(family).is_none();
+    let heads = documents.overlays.iter().filter(|_| is_new);
+    heads
+        .map(|(name, it)| unchanged(table::OVERLAY, name.as_str(), it.version))
         .collect()
 }
 
@@ -171,7 +181,7 @@ fn arriving<'d>(documents: &'d Documents, family: &str) -> Option<&'d store::Rev
     Some(&documents.revision(family, child.value.to)?.value)
 }
 
-/// A stable revision with another version of one overlay, or without it. The result may not be stored yet.
+/// A revision that agents run with another version of one overlay, or without it. The result may not be stored yet.
 pub fn with_version(
     documents: &Documents,
     stable: &store::Revision,

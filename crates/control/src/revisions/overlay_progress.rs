@@ -15,6 +15,7 @@ use proto::api::LeakTestResult;
 use proto::store::{self, OverlayFamily};
 
 use super::authority::{self, Change};
+use super::beside;
 use crate::documents::lookup;
 
 /// A parent with what its families' statuses depend on.
@@ -22,21 +23,43 @@ pub struct ParentProgress<'d> {
     pub(crate) documents: &'d Documents,
     pub(crate) parent: &'d store::Rollout,
     target: Option<Overlay>,
-    /// The open rollouts, by family.
+    /// By family, the newest open rollout that a child must wait for or run beside.
     open: BTreeMap<&'d str, &'d store::Rollout>,
+    /// See [`beside::is_allowed`].
+    runs_beside: bool,
     /// The parent's approvals and exemptions, for any family.
     authority: Change<'d>,
 }
 
+/// A revision that a family's agents run, and that a child replaces.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Base {
+    Stable,
+    /// That of the family's open rollout.
+    Target,
+}
+
 impl<'d> ParentProgress<'d> {
     pub fn new(documents: &'d Documents, parent: &'d store::Rollout) -> Self {
-        let open = documents.rollouts.open().map(|doc| &*doc.value);
+        let runs_beside = beside::is_allowed(documents, parent);
+        let is_in_the_way = |it: &&store::Rollout| match it.parent.is_empty() {
+            // A rollout that has not begun gets the masking when it does.
+            true => it.prepared || !runs_beside,
+            false => it.parent != parent.id || it.beside.is_empty(),
+        };
+        let open = documents
+            .rollouts
+            .open()
+            .map(|doc| &*doc.value)
+            .filter(is_in_the_way);
+
         let mut authority = Change::by(documents, parent, "");
         // Until it opens, a rollout to a newer version waits for the approvals of all its families together.
         authority.exempt.approvals |= !parent.prepared && !parent.back;
         ParentProgress {
             target: documents.overlay(&parent.family, parent.to),
             open: open.map(|it| (it.family.as_str(), it)).collect(),
+            runs_beside,
             authority,
             documents,
             parent,
@@ -80,9 +103,9 @@ impl<'d> ParentProgress<'d> {
     pub fn families_with_new_children(&self) -> Vec<OverlayFamily> {
         let mut families = self.families();
         for family in &mut families {
-            let open = self.open.get(family.family.as_str());
-            if let Some(child) = open.filter(|it| it.parent == self.parent.id) {
-                family.child.clone_from(&child.id);
+            let open = lookup::open_rollouts(self.documents, &family.family);
+            for child in Vec::from_iter(open.filter(|it| it.parent == self.parent.id)) {
+                list_child(family, child);
             }
         }
         families
@@ -120,11 +143,46 @@ impl<'d> ParentProgress<'d> {
             .is_equivalent(&self.parent.family, one, other)
     }
 
+    /// The newest child for its stable revision, and that for the target of its open rollout.
+    pub fn children(
+        &self,
+        family: &OverlayFamily,
+    ) -> impl Iterator<Item = &'d store::Rollout> + Clone {
+        let rollouts = &self.documents.rollouts;
+        family
+            .children()
+            .filter_map(|id| Some(&*rollouts.get(id)?.value))
+    }
+
+    /// The child that stands for the family: one that has stopped, or else one that is running.
     pub fn child(&self, family: &OverlayFamily) -> Option<&'d store::Rollout> {
-        self.documents
-            .rollouts
-            .get(&family.child)
-            .map(|doc| &*doc.value)
+        self.children(family)
+            .min_by_key(|it| match rollout_state(it.state()) {
+                State::Superseded => 3,
+                State::Completed => 2,
+                State::Planned | State::Running => 1,
+                _ => 0,
+            })
+    }
+
+    /// The family's open rollout, if the children run beside it.
+    pub(crate) fn beside(&self, family: &OverlayFamily) -> Option<&'d store::Rollout> {
+        let open = self.open.get(family.family.as_str()).copied();
+        open.filter(|it| self.runs_beside && beside::can_wait(self.documents, it, self.parent))
+    }
+
+    /// `None` if the family has no such revision.
+    pub(crate) fn revision(
+        &self,
+        family: &OverlayFamily,
+        base: Base,
+    ) -> Option<&'d store::Revision> {
+        match base {
+            Base::Stable => self.documents.stable_revision(&family.family),
+            Base::Target => self
+                .documents
+                .numbered(&family.family, self.beside(family)?.to),
+        }
     }
 
     /// The version of the overlay that a family's rollout delivers.
@@ -134,30 +192,39 @@ impl<'d> ParentProgress<'d> {
     }
 
     pub fn status(&self, family: &OverlayFamily) -> Status {
-        let name = family.family.as_str();
-        let wanted = self.wanted(family);
-        let child = self.child(family);
-        let open = self.open.get(name);
-        let is_active = self.documents.stable_revision(name).is_some();
+        use Status::{Busy, Done, Failed, Gone, Open, Pending, Skipped};
         if !family.skipped_by.is_empty() {
-            return Status::Skipped;
+            return Skipped;
         }
 
-        if child.is_some_and(|it| !rollout_state(it.state()).is_final()) {
+        let both = [Base::Stable, Base::Target].map(|it| self.status_of(family, it));
+        let is_active = self.documents.stable_revision(&family.family).is_some();
+        let mut unsettled = [Failed, Pending, Open, Busy].into_iter();
+        // A family's first rollout, which has the right version, may wait for approvals for a long time.
+        unsettled
+            .find(|it| both.contains(it))
+            .unwrap_or(if is_active { Done } else { Gone })
+    }
+
+    /// `Done` if the family has no such revision.
+    pub(crate) fn status_of(&self, family: &OverlayFamily, base: Base) -> Status {
+        let wanted = self.wanted(family);
+        let child = self
+            .children(family)
+            .find(|it| it.updates_target == (base == Base::Target));
+        if child.is_some_and(lookup::is_open) {
             return Status::Open;
         }
-        let has_wanted = self.documents.adopted(name, &self.parent.family) == wanted;
-        if has_wanted && open.is_none_or(|it| self.version_of(it) == wanted) && is_active {
+        if !self.lacks(family, base, wanted) {
             return Status::Done;
         }
 
-        // A family's first rollout, which has the right version, may wait for approvals for a long time.
-        if !is_active && open.is_none_or(|it| self.is_equivalent(self.version_of(it), wanted)) {
-            return Status::Gone;
-        }
-
         let has_failed = |it: &store::Rollout| {
-            rollout_state(it.state()) != State::Completed && self.version_of(it) == wanted
+            !matches!(
+                rollout_state(it.state()),
+                State::Completed | State::Superseded
+            ) && self.version_of(it) == wanted
+                && !beside::is_outdated(self.documents, it)
         };
         if !family.error.is_empty() || !family.retry && child.is_some_and(has_failed) {
             return Status::Failed;
@@ -169,9 +236,27 @@ impl<'d> ParentProgress<'d> {
         }
     }
 
+    fn lacks(&self, family: &OverlayFamily, base: Base, wanted: u64) -> bool {
+        let stable = self.documents.stable_revision(&family.family);
+        // An ordinary child is the family's only open rollout, and its own status covers it.
+        let open = self.open.get(family.family.as_str());
+        let open = open.filter(|it| it.id != family.child);
+
+        match (base, stable) {
+            (Base::Stable, _) => {
+                stable.is_some_and(|it| version_in(it, &self.parent.family) != wanted)
+            }
+            (Base::Target, Some(_)) => open.is_some_and(|it| self.version_of(it) != wanted),
+            (Base::Target, None) => {
+                open.is_some_and(|it| !self.is_equivalent(self.version_of(it), wanted))
+            }
+        }
+    }
+
     /// What keeps a child from starting, for display.
     pub fn waits_for(&self, family: &OverlayFamily) -> Option<String> {
-        if let Some(open) = self.open.get(family.family.as_str()) {
+        let open = self.open.get(family.family.as_str());
+        if let Some(open) = open.filter(|_| self.beside(family).is_none()) {
             let state = rollout_state(open.state()).name();
             return Some(format!("its rollout {} is {state}", open.id));
         }
@@ -230,8 +315,8 @@ impl<'d> ParentProgress<'d> {
             // A rollback has no canary family.
             changes: it.changes
                 && self.parent.roll_back.is_none()
-                && !self.child(it).is_some_and(proved_nothing),
-            has_passed_canary: self.child(it).is_some_and(has_passed_canary),
+                && (self.child(it).is_none() || !self.children(it).all(proved_nothing)),
+            has_passed_canary: self.children(it).any(has_passed_canary),
         };
         families.iter().map(family).collect()
     }
@@ -253,6 +338,14 @@ fn proved_nothing(child: &store::Rollout) -> bool {
         .map(|it| Counts::from_members(&it.members));
     rollout_state(child.state()) == State::Completed
         && waves.all(|it| it.of(Bucket::Converged) == 0)
+}
+
+/// Makes this the family's newest child for its revision.
+pub(crate) fn list_child(family: &mut OverlayFamily, child: &store::Rollout) {
+    match child.updates_target {
+        true => family.target_child.clone_from(&child.id),
+        false => family.child.clone_from(&child.id),
+    }
 }
 
 /// The families of a parent, as stored. Empty for any other rollout.
@@ -277,7 +370,8 @@ pub fn is_unwanted(documents: &Documents, child: &store::Rollout) -> bool {
     let Some(parent) = documents.rollouts.get(&child.parent).map(|doc| &*doc.value) else {
         return false;
     };
-    let Some(family) = listed(parent).iter().find(|it| it.child == child.id) else {
+    let is_listed = |it: &&OverlayFamily| it.children().any(|id| id == child.id);
+    let Some(family) = listed(parent).iter().find(is_listed) else {
         return true;
     };
     let delivers = documents
@@ -293,10 +387,16 @@ pub fn open_children<'d>(
     documents: &'d Documents,
     parent: &'d store::Rollout,
 ) -> impl Iterator<Item = &'d partition::control::Doc<store::Rollout>> {
-    let children = listed(parent)
-        .iter()
-        .filter_map(|it| documents.rollouts.get(&it.child));
-    children.filter(|doc| !rollout_state(doc.value.state()).is_final())
+    newest_children(documents, parent).filter(|doc| lookup::is_open(&doc.value))
+}
+
+/// The children of a parent, without those that a later attempt has replaced.
+pub fn newest_children<'d>(
+    documents: &'d Documents,
+    parent: &'d store::Rollout,
+) -> impl Iterator<Item = &'d partition::control::Doc<store::Rollout>> {
+    let ids = listed(parent).iter().flat_map(OverlayFamily::children);
+    ids.filter_map(|id| documents.rollouts.get(id))
 }
 
 #[cfg(test)]

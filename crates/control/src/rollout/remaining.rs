@@ -27,7 +27,9 @@ pub fn of(cx: &Context, rollout: &store::Rollout) -> Option<api::RemainingAgents
     let mut query = CountRemaining::default();
     {
         let documents = cx.control.read();
-        let children = listed(rollout).iter().map(|it| it.child.as_str());
+        let children = listed(rollout)
+            .iter()
+            .flat_map(store::OverlayFamily::children);
         for id in children.chain([rollout.id.as_str()]) {
             if let Some(found) = documents.rollouts.get(id) {
                 query.add(&documents, &found.value);

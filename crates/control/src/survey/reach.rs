@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::desired_state::{Condition, Earlier, Snapshot};
 use fleet::governance::pin;
 use fleet::protection::foresee;
+use itertools::Itertools;
 use otelconfig::add::addon::{self, Addon};
 use otelconfig::add::overlay::{Overlay, qualified};
 use otelconfig::add::sensitive::branch;
@@ -116,12 +117,13 @@ impl FamilyReach {
     }
 }
 
-/// `revisions` are the composed revisions by family. Blocks like any read of the partitions.
+/// `revisions` and `open_targets` are the composed revisions by family. Blocks like any read of the partitions.
 pub fn preview(
     cx: &Context,
     documents: &Documents,
     overlay: &Overlay,
     revisions: &BTreeMap<String, store::Revision>,
+    open_targets: &BTreeMap<String, store::Revision>,
 ) -> Reach {
     let parse = |form: Overlay| Form {
         components: proto::yaml::parse(&form.config).unwrap_or_default(),
@@ -130,8 +132,11 @@ pub fn preview(
     let forms = Vec::from_iter(overlay.forms().into_iter().map(parse));
     let targets = revisions.iter().map(|(family, revision)| {
         let stable = documents.stable_revision(family);
-        let roles = revision.roles.iter();
-        let roles = roles.map(|role| Target::new((overlay, &forms), revision, stable, role));
+        // Some agents may be in a role that only the family's open rollout has.
+        let both = [revision].into_iter().chain(open_targets.get(family));
+        let roles = both.flat_map(|it| it.roles.iter().map(move |role| (it, role)));
+        let roles = roles.unique_by(|(_, role)| &role.name);
+        let roles = roles.map(|(it, role)| Target::new((overlay, &forms), it, stable, role));
         (family.clone(), roles.collect())
     });
     let active = documents.families.values().map(|doc| &doc.value);
@@ -426,11 +431,14 @@ fn other_row(row: &Row, snapshot: &Snapshot) -> Option<&'static str> {
     })
 }
 
-/// Whether its effective config may have more than it was sent.
+/// Whether its effective config may have more than it was sent. After a restore, an agent can run a config from Muster
+/// that its record lacks, so the difference shows nothing about its local files.
 fn has_local_settings(row: &Row) -> bool {
-    row.delivery
-        .as_ref()
-        .is_some_and(|it| it.effective != Match::Yes)
+    row.last_full_report().conflict.is_none()
+        && row
+            .delivery
+            .as_ref()
+            .is_some_and(|it| it.effective != Match::Yes)
 }
 
 /// `lists` has pipelines, each with the verdict on the agent's processors in it. `readers` is that on its readers.
@@ -447,7 +455,8 @@ fn count_loss<'a>(
         }
         _ => None,
     });
-    let has_ours = target.has_default_reader && row.get(READY_ATTRIBUTE).is_some();
+    let has_ours = target.has_default_reader && row.get(READY_ATTRIBUTE).is_some()
+        || row.last_full_report().conflict.is_some();
     let readers =
         (target.replaces_readers && !has_ours && !readers.breaches().is_empty()).then(|| {
             format!(

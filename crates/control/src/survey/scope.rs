@@ -9,6 +9,7 @@ use fleet::governance::pin;
 use fleet::offer::Reported;
 use fleet::protection::{self, Agreement, Compliance, Sent};
 use otelconfig::add::overlay::Overlay;
+use otelconfig::add::sensitive::exits::Escape;
 use otelconfig::add::variables::Values;
 use otelconfig::family::stop_delivery;
 use otelconfig::judge::exception::{self, Exception};
@@ -259,10 +260,15 @@ fn revisions<'d>(
     documents: &'d Documents,
     head: &store::Family,
 ) -> Vec<(Stage, &'d store::Revision)> {
-    let rollout = documents.rollouts.get(&head.rollout).map(|doc| &doc.value);
+    let rollout = documents.rollouts.get(&head.rollout).map(|doc| &*doc.value);
+    let beside = rollout
+        .into_iter()
+        .flat_map(|it| documents.rollouts.beside(it));
     let target = rollout
+        .into_iter()
+        .chain(beside)
         .filter(|it| it.prepared)
-        .and_then(|it| match it.state() {
+        .filter_map(|it| match it.state() {
             RolloutState::Running => Some((Stage::Coming, it.to)),
             RolloutState::RollingBack | RolloutState::RolledBack => None,
             _ => Some((Stage::Held, it.to)),
@@ -510,8 +516,13 @@ impl Agent<'_> {
             situation.has_applied = offered.stage != Stage::Pinned;
             situation.family_fault = self.fault_of(offered, at);
         }
-        if *config == Verdict::DebugLog && agrees {
-            situation.family_fault.get_or_insert(Cause::FamilyConfig);
+        if let Verdict::Escapes(escape) = config
+            && agrees
+        {
+            situation.family_fault.get_or_insert(match escape {
+                Escape::OlderMatchers => Cause::MissingComponent,
+                Escape::ExportedLog | Escape::DebugLog => Cause::FamilyConfig,
+            });
         }
         situation
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use otelconfig::add::overlay::{Overlay, qualified};
-use otelconfig::add::sensitive::exits::{Exits, has_debug_log};
+use otelconfig::add::sensitive::exits::{Escape, Exits};
 use otelconfig::family::OUTLINE_MARK;
 use otelconfig::judge::exception;
 use otelconfig::read::host::LocalConfig;
@@ -253,7 +253,7 @@ pub(crate) fn ends_masking(
         };
         return on_local_files(cx, documents, &next.family, is_uncovered);
     }
-    if let Some(how) = starts_debug_log(documents, next) {
+    if let Some(how) = opens_own_log(documents, next) {
         return Some(how);
     }
 
@@ -279,34 +279,34 @@ pub(crate) fn ends_masking(
     })
 }
 
-/// Says which masked role would begin to write a debug log, or would do so on other agents.
-fn starts_debug_log(documents: &Documents, next: &store::Revision) -> Option<String> {
+/// Says which masked role would begin to let records out through its own log, or would do so on other agents.
+fn opens_own_log(documents: &Documents, next: &store::Revision) -> Option<String> {
     let overlays = Some(masking(documents, next)).filter(|it| !it.is_empty())?;
     let stable = documents.stable_revision(&next.family);
 
     next.roles.iter().find_map(|role| {
         let mut earlier = stable.iter().flat_map(|it| &it.roles);
-        let before = earlier.find(|it| it.name == role.name).map(debug_selectors);
-        if debug_selectors(role).is_subset(&before.unwrap_or_default()) {
+        let before = earlier.find(|it| it.name == role.name).map(own_log_selectors);
+        if own_log_selectors(role).is_subset(&before.unwrap_or_default()) {
             return None;
         }
 
         let start = Start { family: next.family.clone(), role: role.name.clone(), ..Start::default() };
         let overlay = overlays.iter().find(|it| start.must_have(it, next))?;
-        Some(format!("role {} would write a debug log that overlay {} does not mask, which fails its wave on any agent without an exception", role.name, overlay.name))
+        Some(format!("role {} would write a debug log or export its own log, which overlay {} does not mask. That fails its wave on any agent without an exception", role.name, overlay.name))
     })
 }
 
-/// The selectors of the role and of its add-ons, as far as their files set the log level to debug.
-fn debug_selectors(role: &store::Role) -> BTreeSet<&str> {
-    let sets_debug =
-        |files| merged_config(&config_map(&files)).is_some_and(|it| has_debug_log(&it));
+/// The selectors of the role and of its add-ons, as far as their files let records out through the collector's own log.
+fn own_log_selectors(role: &store::Role) -> BTreeSet<&str> {
+    let opens_log = |files| {
+        merged_config(&config_map(&files)).is_some_and(|it| Escape::through_log(&it).is_some())
+    };
     let addons = role
         .addons
         .iter()
-        .filter(|it| sets_debug(otelconfig::add::addon::only(&role.config, &it.name)));
-    let own =
-        sets_debug(otelconfig::add::addon::with(&role.config, &[])).then_some(&*role.selector);
+        .filter(|it| opens_log(otelconfig::add::addon::only(&role.config, &it.name)));
+    let own = opens_log(otelconfig::add::addon::with(&role.config, &[])).then_some(&*role.selector);
     addons.map(|it| &*it.selector).chain(own).collect()
 }
 

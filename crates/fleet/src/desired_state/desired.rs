@@ -48,6 +48,8 @@
 //! 4. `masked_target`: An agent that joins while masking rolls out gets the masked revision at once.
 //! 5. `stable`: Any other agent gets the stable revision, or its replacement after `muster rollout back`.
 //!
+//! While masking runs beside a family's rollout, these rules and a rollback give the masked form of their revision.
+//!
 //! Whichever rule decides, `tokens.rs` withholds the config from an agent whose token the role does not serve.
 
 use super::rules::{Case, Claims, Member, Outcome, first_match};

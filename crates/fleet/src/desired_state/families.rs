@@ -78,7 +78,7 @@ impl Families {
             let numbered = self.all.iter().enumerate().rev();
             Arc::new(
                 numbered
-                    .filter_map(|(at, it)| Some((rollout_id(it)?.into(), at)))
+                    .flat_map(|(at, it)| rollout_ids(it).map(move |id| (id.into(), at)))
                     .collect(),
             )
         })
@@ -93,12 +93,14 @@ impl Families {
                 if !has_selectors_of(old, &new) || !has_selectors_of(&new, old) {
                     self.index.take();
                 }
-                if rollout_id(old) != rollout_id(&new)
+                if !rollout_ids(old).eq(rollout_ids(&new))
                     && let Some(by_rollout) = self.by_rollout.get_mut()
                 {
                     let by_rollout = Arc::make_mut(by_rollout);
-                    by_rollout.remove(rollout_id(old).unwrap_or_default());
-                    by_rollout.extend(rollout_id(&new).map(|id| (id.into(), at)));
+                    for id in rollout_ids(old) {
+                        by_rollout.remove(id);
+                    }
+                    by_rollout.extend(rollout_ids(&new).map(|id| (id.into(), at)));
                 }
                 self.all[at] = new.into();
             }
@@ -135,8 +137,8 @@ impl Families {
     }
 }
 
-fn rollout_id(family: &SnapshotFamily) -> Option<&str> {
-    family.rollout.as_ref().map(|it| it.id.as_str())
+fn rollout_ids(family: &SnapshotFamily) -> impl Iterator<Item = &str> {
+    family.rollouts().map(|it| it.id.as_str())
 }
 
 fn has_selectors_of(family: &SnapshotFamily, other: &SnapshotFamily) -> bool {

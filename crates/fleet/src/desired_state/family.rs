@@ -29,6 +29,8 @@ pub struct SnapshotFamily {
     pub owner_change: OwnerChange,
     /// The open rollout, or the last one if it was rolled back.
     pub rollout: Option<SnapshotRollout>,
+    /// The rollouts that bring masking while `rollout` waits: one for the agents on its target, and one for the others.
+    pub beside: Vec<SnapshotRollout>,
     /// Recent rollouts that were rolled back. An agent that was offline then may still run their revision.
     pub rolled_back: Vec<RolledBackRollout>,
     /// IDs of the rollouts started since the last completed one.
@@ -188,6 +190,29 @@ impl SnapshotRole {
 }
 
 impl SnapshotFamily {
+    /// The first of them that lists an agent decides for it.
+    pub fn rollouts(&self) -> impl Iterator<Item = &SnapshotRollout> + Clone {
+        self.beside.iter().chain(&self.rollout)
+    }
+
+    /// The revision to give in place of this one outside any wave, which has the masking that is being rolled out beside
+    /// the family's rollout. `runs` is the agent's present revision, which it keeps while that masking is halted.
+    pub(super) fn masked(
+        &self,
+        revision: RevisionNumber,
+        runs: Option<RevisionNumber>,
+    ) -> RevisionNumber {
+        let replaces = |it: &&SnapshotRollout| {
+            it.masks
+                && it.from == Some(revision)
+                && (it.running || runs == Some(it.to) && !it.rolls_back)
+        };
+        self.beside
+            .iter()
+            .find(replaces)
+            .map_or(revision, |it| it.to)
+    }
+
     /// Empty if the snapshot does not include the revision.
     pub fn roles(&self, revision: RevisionNumber) -> &[SnapshotRole] {
         self.revisions.get(&revision).map_or(&[], Vec::as_slice)

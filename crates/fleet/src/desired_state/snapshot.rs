@@ -67,7 +67,7 @@ impl Snapshot {
 
     pub fn rollout(&self, id: &str) -> Option<(&SnapshotFamily, &SnapshotRollout)> {
         let family = self.families.with_rollout(id)?;
-        Some((family, family.rollout.as_ref()?))
+        Some((family, family.rollouts().find(|it| it.id == id)?))
     }
 
     /// The families whose selectors match an agent, highest precedence first. One that has given the agent back is left out.
@@ -99,11 +99,10 @@ impl Snapshot {
             .with_rollouts(assignments.iter().map(|it| it.rollout));
         let memberships = || {
             families.clone().filter_map(|family| {
-                let rollout = family.rollout.as_ref()?;
-                let assignment = assignments
-                    .iter()
-                    .find(|assignment| assignment.rollout == rollout.id)?;
-                Some((family, rollout, assignment))
+                family.rollouts().find_map(|rollout| {
+                    let assignment = assignments.iter().find(|it| it.rollout == rollout.id)?;
+                    Some((family, rollout, assignment))
+                })
             })
         };
         let owner = ownership.owner;

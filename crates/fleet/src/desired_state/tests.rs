@@ -44,6 +44,7 @@ fn family(name: &str, precedence: i64, selector: &str) -> SnapshotFamily {
         )
     });
     SnapshotFamily {
+        beside: vec![],
         name: name.into(),
         precedence,
         approvals: Default::default(),

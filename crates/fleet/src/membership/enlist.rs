@@ -215,6 +215,7 @@ mod tests {
 
     fn snapshot() -> Snapshot {
         let family = |(name, precedence, stable): (&str, i64, Option<u64>)| SnapshotFamily {
+            beside: vec![],
             name: name.into(),
             precedence,
             approvals: Default::default(),

@@ -99,6 +99,12 @@ impl Incident {
         let remedy = match gap {
             Some(Gap::Silent) => "reconnect them, or declare them gone with `muster agents forget`",
             Some(Gap::DebugLog) => "set the log level to `info`, or accept an exception",
+            Some(Gap::ExportedLog) => {
+                "remove the exporter from `service.telemetry.logs`, or accept an exception"
+            }
+            Some(Gap::Vanished) => {
+                "connect the workload again, or retire it with `muster agents forget` or `muster families deactivate`"
+            }
             Some(Gap::Unreadable) => "use the native engine",
             Some(Gap::OlderVersion) => "see why with `muster compliance`",
             _ => "",

@@ -48,6 +48,12 @@ pub struct Summary {
     /// Connected collectors that are not known to mask now, and lost ones whose last config did not.
     pub unknown_now: u64,
     pub silent_now: u64,
+    /// All lost collectors that may still run.
+    pub assumed_now: u64,
+    /// The workloads whose pods have all left.
+    pub vanished: Vec<String>,
+    /// Connected collectors that the first masking has yet to reach.
+    pub unmasked_now: u64,
     /// Connected collectors whose records are not all counted now.
     pub uncounted_now: u64,
     /// Collectors that have only a counting version now.
@@ -125,9 +131,19 @@ impl Summary {
             _ => String::new(),
         };
 
+        let assumed = match self.assumed_now {
+            silent @ 1.. if protection == Protection::Protected => {
+                format!(
+                    "; masking is assumed on {}",
+                    plural(silent, "silent collector")
+                )
+            }
+            _ => String::new(),
+        };
+
         Conclusion {
             protection,
-            headline: format!("{word}: {text}{patterns}"),
+            headline: format!("{word}: {text}{patterns}{assumed}"),
             incomplete,
         }
     }
@@ -228,6 +244,12 @@ impl Summary {
     fn masking_is_not_in_place(&self, _: Clock) -> Option<String> {
         match self.counting_now {
             _ if !self.masks => None,
+            _ if self.unmasked_now > 0 => Some(format!(
+                "{} of {} {} not mask yet",
+                thousands(self.unmasked_now),
+                plural(self.collectors.max(self.unmasked_now), "collector"),
+                if self.unmasked_now == 1 { "does" } else { "do" }
+            )),
             0 => self
                 .ends_uncovered
                 .then(|| "the overlay was not in place at the end of this period".to_owned()),
@@ -239,6 +261,16 @@ impl Summary {
     }
 
     fn a_config_is_unknown_now(&self, _: Clock) -> Option<String> {
+        if let [first, others @ ..] = &self.vanished[..] {
+            let more = if others.is_empty() {
+                ""
+            } else {
+                " and of other workloads"
+            };
+            return Some(format!(
+                "all pods of {first}{more} have left, and none has replaced them"
+            ));
+        }
         if self.silent_now > 0 {
             let collectors = plural(self.silent_now, "lost collector");
             return Some(format!("{collectors} may still run without this masking"));

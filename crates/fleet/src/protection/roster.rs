@@ -3,11 +3,12 @@
 use primitives::selector::Facts;
 
 const DAEMON_SET: &str = "k8s.daemonset.name";
+const CRON_JOB: &str = "k8s.cronjob.name";
 const WORKLOAD_KEYS: [&str; 4] = [
     "k8s.deployment.name",
     DAEMON_SET,
     "k8s.statefulset.name",
-    "k8s.cronjob.name",
+    CRON_JOB,
 ];
 
 /// The characters of the suffixes that Kubernetes generates.
@@ -21,7 +22,6 @@ const REPLACEMENT_S: u64 = 60;
 
 /// `CLUSTER/NAMESPACE/WORKLOAD` for a pod, and for a pod of a DaemonSet also `CLUSTER/NODE`. Any other agent has its own name.
 pub fn names(agent: &impl Facts, own_name: &str) -> Vec<String> {
-    let path = |parts: &[Option<&str>]| Vec::from_iter(parts.iter().flatten().copied()).join("/");
     let cluster = agent.get("k8s.cluster.name");
     let node = agent.get("k8s.node.name");
     let pod = agent.get("k8s.pod.name").or(node.map(|_| own_name));
@@ -44,6 +44,43 @@ pub fn names(agent: &impl Facts, own_name: &str) -> Vec<String> {
         names.push(path(&[cluster, node]));
     }
     names
+}
+
+/// `CLUSTER/NAMESPACE/WORKLOAD` for a pod of a workload that is meant to keep running. `None` for a Job's pod, and for a host.
+pub fn lasting_workload(agent: &impl Facts) -> Option<String> {
+    if ["k8s.job.name", CRON_JOB]
+        .iter()
+        .any(|key| agent.get(key).is_some())
+    {
+        return None;
+    }
+
+    let derived = || {
+        let pod = agent.get("k8s.pod.name")?;
+        let is_number = |text: &str| text.bytes().all(|it| it.is_ascii_digit());
+        match without_pod_suffix(pod) {
+            // The pods of a CronJob have its start time where those of a Deployment have a hash.
+            Some(owner) => (owner == workload_of(pod) || !is_number(owner.rsplit_once('-')?.1))
+                .then(|| workload_of(pod)),
+            None => pod
+                .rsplit_once('-')
+                .filter(|it| is_number(it.1))
+                .map(|it| it.0),
+        }
+    };
+    let workload = WORKLOAD_KEYS
+        .iter()
+        .find_map(|key| agent.get(key))
+        .or_else(derived)?;
+    Some(path(&[
+        agent.get("k8s.cluster.name"),
+        agent.get("k8s.namespace.name"),
+        Some(workload),
+    ]))
+}
+
+fn path(parts: &[Option<&str>]) -> String {
+    Vec::from_iter(parts.iter().flatten().copied()).join("/")
 }
 
 /// The name that a pod of a Deployment or a StatefulSet shares with its replacement, which can run on another node.
@@ -144,6 +181,19 @@ mod tests {
         ] {
             assert_eq!(names(&Pod(pod), pod), expected);
             assert!(is_named(expected[0], pod));
+        }
+    }
+
+    #[test]
+    fn all_pods_of_a_lasting_workload_share_its_name() {
+        for (pod, expected) in [
+            ("agent-x7k2p", Some("eu/otel/agent")),
+            ("gateway-7d9c6b5f48-x7k2p", Some("eu/otel/gateway")),
+            ("sampler-12", Some("eu/otel/sampler")),
+            ("export-29983140-x7k2p", None),
+            ("debug", None),
+        ] {
+            assert_eq!(lasting_workload(&Pod(pod)).as_deref(), expected, "{pod}");
         }
     }
 

@@ -31,6 +31,12 @@ pub enum Waiting {
         "The revision lacks overlay {name}, which family {family} has, so it cannot take that family's agents"
     )]
     LacksOverlay { name: String, family: String },
+    #[error(
+        "Waiting for overlay {name} to reach the family's agents. The rollout then goes on from here"
+    )]
+    Masking { name: String },
+    #[error("Waiting for the overlay to reach the agents that rollout {name} has updated")]
+    OpenRollout { name: String },
     #[error("Watching the updated agents for another {}", time(duration_ms))]
     Soak { duration_ms: u64 },
 

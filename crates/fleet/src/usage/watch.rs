@@ -45,6 +45,8 @@ pub struct Shown {
     /// Its persistent queues are stored with its uid, so no earlier agent has used them.
     pub has_own_queues: bool,
     pub is_backed_up: bool,
+    /// One of its persistent queues was abandoned when it could have had unmasked records. It matters in a first export.
+    pub has_reopened_queue: bool,
 }
 
 /// What another leader needs to go on with a watch.
@@ -341,7 +343,10 @@ impl Watch {
         if verdict.protection.stated() == Protection::Unknown {
             self.unknown_ms += to_ms - from_ms;
             // A tolerance must not hide a config that is known to lack masking.
-            let is_unmasked = matches!(verdict.gap, Some(Gap::Silent | Gap::ReturnedUnmasked));
+            let is_unmasked = matches!(
+                verdict.gap,
+                Some(Gap::Silent | Gap::ReturnedUnmasked | Gap::Vanished)
+            );
             verdict.protection = match self.unknown_ms <= BRIEF_MS_MAX && !is_unmasked {
                 true => Protection::BrieflyUnknown,
                 false => Protection::Unknown,

@@ -106,12 +106,12 @@ impl Page {
 fn rendered(template: &impl Template) -> String {
     let is_deceptive = |c: char| {
         matches!(c, '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-            || c.is_control() && c != '\n'
+            || c.is_control() && !matches!(c, '\n' | '\t')
     };
     let html = template
         .render()
         .expect("no value or filter of these templates fails");
-    html.replace(is_deceptive, "\u{fffd}") + "\n"
+    html.replace("\r\n", "\n").replace(is_deceptive, "\u{fffd}") + "\n"
 }
 
 impl Statement {

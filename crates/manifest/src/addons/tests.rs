@@ -127,7 +127,7 @@ proptest! {
         let demand = Demand::Overlay(OverlayVersion::of_forms(1, &mask));
         let verdict = demand.judge(|it| proto::yaml::parse(it).ok())(&config);
         let has_debug_log = drawn.contains(&(4, true));
-        prop_assert_eq!(verdict, if has_debug_log { Verdict::DebugLog } else { Verdict::Met });
+        prop_assert_eq!(verdict, if has_debug_log { Verdict::Escapes(otelconfig::add::sensitive::exits::Escape::DebugLog) } else { Verdict::Met });
         for (name, (shape, is_chosen)) in names.iter().zip(&drawn) {
             prop_assert_eq!(files.contains_key(&File::Config.of(name)), *is_chosen);
             let exporters = config.at(&["service", "pipelines", &format!("logs/{name}"), "exporters"]);

@@ -1,7 +1,7 @@
-//! Warns of a debug log before it exposes an agent.
+//! Warns of a collector's own log before it exposes an agent.
 
 use otelconfig::add::addon;
-use otelconfig::add::sensitive::exits::{LOG_LEVEL, has_debug_log};
+use otelconfig::add::sensitive::exits::Escape;
 use otelconfig::add::sensitive::masks;
 use otelconfig::family::Role;
 use otelconfig::judge::validate;
@@ -11,36 +11,48 @@ use otelconfig::value::{Path, Value};
 use proto::api::Finding;
 use state::partition::merged_config;
 
-/// Warns of each config and add-on that sets that level in a masked role. `roles` include their overlays.
+/// Warns of each config and add-on that lets records out through that log in a masked role. `roles` include their overlays.
 pub fn unmasked_logs(roles: &[Role]) -> Vec<Finding> {
     let of_role = |role: &Role| {
+        // The generated file repeats the log processors of the others.
         let files = role
             .config
             .iter()
-            .filter(|(_, it)| sets_debug(&it.body) && is_masked(role));
-        super::told(role, files.map(|(key, _)| warning(key)).collect())
+            .filter(|(key, _)| *key != otelconfig::add::telemetry::FILE);
+        let found = files.filter_map(|(key, it)| Some(warning(key, escape(&it.body)?)));
+        super::told(role, found.filter(|_| is_masked(role)).collect())
     };
     roles.iter().flat_map(of_role).collect()
 }
 
-fn warning(file: &str) -> validate::Finding {
+fn warning(file: &str, escape: Escape) -> validate::Finding {
     let subject =
         addon::owner(file).map_or_else(|| "the config".to_owned(), |it| format!("add-on {it}"));
+    let (cause, fix) = match escape {
+        Escape::DebugLog => (
+            "sets the log level to debug, so the collector can write unmasked records to its own log",
+            "use `info`",
+        ),
+        _ => (
+            "exports the collector's own log, whose errors can quote unmasked records",
+            "remove that exporter",
+        ),
+    };
     let message = format!(
-        "{subject} sets the log level to debug, so the collector can write unmasked records to its own log, and counts as exposed: use `info`, or give its agents an exception in the overlay"
+        "{subject} {cause}, and counts as exposed: {fix}, or give its agents an exception in the overlay"
     );
-    validate::Finding::warning(Path::of(LOG_LEVEL), message)
+    validate::Finding::warning(Path::of(escape.path().iter().copied()), message)
 }
 
-fn sets_debug(body: &str) -> bool {
+fn escape(body: &str) -> Option<Escape> {
     // Most files need no parsing.
-    if !body.to_ascii_lowercase().contains("debug") {
-        return false;
+    if !body.contains("telemetry") {
+        return None;
     }
     let Ok(Value::Map(body)) = proto::yaml::parse(body) else {
-        return false;
+        return None;
     };
-    has_debug_log(&Value::Map(merge::expand(&body)))
+    Escape::through_log(&Value::Map(merge::expand(&body)))
 }
 
 fn is_masked(role: &Role) -> bool {

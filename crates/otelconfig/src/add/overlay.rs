@@ -288,6 +288,12 @@ impl Overlay {
         let share = |(signal, share)| Value::from(format!("may drop {signal} {share}"));
         all.extend(self.may_drop.iter().map(share));
         all.extend(self.interval_ms().map(|it| format!("interval {it}").into()));
+        let matchers = self
+            .sensitive
+            .iter()
+            .map(|it| it.oldest_matchers)
+            .filter(|it| *it != 0);
+        all.extend(matchers.map(|it| format!("matchers {it}").into()));
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }

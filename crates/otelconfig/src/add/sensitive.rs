@@ -23,6 +23,7 @@ mod tests;
 pub use allowed::allowed_names;
 pub use engine::{Engines, NO_FAMILY};
 pub use finder::{Finder, compile_re2};
+pub use native::MATCHERS;
 
 use crate::add::overlay::Insertion;
 use crate::judge::leak_test::{LeakTest, Signal};
@@ -65,6 +66,9 @@ pub struct Sensitive {
     pub rules: Rules,
     /// The native engine's components, as YAML. Empty if no agent can get it.
     pub native_config: String,
+    /// The oldest version of the native engine's matchers that satisfies it. 0 if an earlier release generated it.
+    #[serde(default)]
+    pub oldest_matchers: u32,
     /// How often collectors send their counts in a family without `telemetry`. `None` for the default.
     pub interval_ms: Option<u64>,
 }

@@ -19,7 +19,7 @@ mod logs;
 pub use blind::{blind_spots, hidden_bytes, hides_counts, why_ignored};
 pub(crate) use bytes::views;
 pub use bytes::{FIRST_WITH_BYTES, FIRST_WITH_VIEWS, remove_views};
-pub use logs::{quoted_data, remove_log_exporter};
+pub use logs::{exports_log_elsewhere, quoted_data, remove_log_exporter};
 
 /// The first collector release that can run the reader. Earlier ones crash on its unset header, or ignore its client
 /// certificate.

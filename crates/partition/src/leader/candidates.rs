@@ -56,6 +56,8 @@ pub struct Candidate {
     pub reachable: bool,
     /// It is healthy, delivers its data and has not failed with the target, so it can be a canary.
     pub sound: bool,
+    #[serde(default)]
+    pub healthy: bool,
     /// It has failed with the target, and is not offered it again.
     pub refuses: bool,
     /// Version, OS and architecture.
@@ -372,6 +374,7 @@ impl Candidate {
             unchanged: false,
             reachable: row.link == Link::Connected,
             sound: row.healthy,
+            healthy: row.healthy,
             refuses: false,
             stratum: row.stratum(),
             delivery: delivery.map(|d| store::Delivery {
@@ -441,6 +444,7 @@ mod tests {
 
     fn family(name: &str, stable: Option<u64>) -> SnapshotFamily {
         SnapshotFamily {
+            beside: vec![],
             name: name.into(),
             precedence: 1,
             approvals: Default::default(),

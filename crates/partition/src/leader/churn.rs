@@ -3,7 +3,7 @@
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
 use fleet::desired_state::Combination;
-use fleet::desired_state::{Desired, Earlier};
+use fleet::desired_state::{Desired, Earlier, SnapshotFamily};
 use fleet::offer::State;
 use otelconfig::add::addon::Set;
 use otelconfig::family::ability::Abilities;
@@ -133,14 +133,16 @@ impl Partition {
                 found.push((uid, agent));
             }
         });
-        let is_newcomer = |columns: &Columns, row: &Row| {
-            row.link == Link::Connected
-                && columns
-                    .lists_with_absent(&rollout.id)
-                    .all(|list| list.get(&row.uid).is_none())
-        };
         let snapshot = self.snapshot();
         let family = snapshot.family(&rollout.family);
+        // A child must not draw on the members of the rollouts beside it, which run another revision.
+        let others = family.filter(|_| !rollout.beside.is_empty());
+        let others = others.into_iter().flat_map(SnapshotFamily::rollouts);
+        let ids = Vec::from_iter(others.map(|it| &it.id).chain([&rollout.id]));
+        let is_newcomer = |columns: &Columns, row: &Row| {
+            let mut lists = ids.iter().flat_map(|id| columns.lists_with_absent(id));
+            row.link == Link::Connected && lists.all(|list| list.get(&row.uid).is_none())
+        };
         let checks_tokens = family.is_some_and(|it| it.tokens.enforced);
         for new in self.candidates(
             &rollout.family,

@@ -62,6 +62,7 @@ fn snapshot(selector: &str, delivery: &str) -> Arc<Snapshot> {
         collector: None,
     };
     let family = SnapshotFamily {
+        beside: vec![],
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),

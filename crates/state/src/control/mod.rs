@@ -295,6 +295,7 @@ impl Documents {
     /// who halts a family means what reaches its agents.
     pub fn find_rollout(&self, id: &str) -> Option<&Doc<store::Rollout>> {
         let rank = |rollout: &&RolloutSummary| match (rollout.is_open(), rollout.prepared) {
+            _ if rollout.is_beside => 3,
             (true, true) => 0,
             (true, false) => 1,
             (false, _) => 2,
@@ -313,9 +314,15 @@ impl Documents {
 
     /// The newest completed rollout of a family or an overlay.
     pub fn last_completed(&self, family: &str) -> Option<&RolloutSummary> {
-        self.rollouts
-            .summaries_of(family)
-            .rfind(|it| it.is_completed())
+        let mut all = self.rollouts.summaries_of(family);
+        let newest = all.rfind(|it| it.is_completed() && !it.updates_target)?;
+
+        // A rollout completes after the children that it has waited for, although their IDs are newer.
+        let child = newest.is_beside.then(|| self.rollouts.get(&newest.id));
+        let waited = child
+            .flatten()
+            .and_then(|it| self.rollouts.summary(&it.value.beside));
+        Some(waited.filter(|it| it.is_completed()).unwrap_or(newest))
     }
 
     /// The revision that a family is on its way to once this rollout has ended: that of its newest open one, else stable.
@@ -323,7 +330,7 @@ impl Documents {
         let open = self
             .rollouts
             .summaries_of(&family.name)
-            .rfind(|r| *r.id != *ended && r.is_open());
+            .rfind(|r| *r.id != *ended && r.is_open() && !r.is_beside);
         open.map_or(family.stable, |rollout| rollout.to)
     }
 

@@ -233,6 +233,7 @@ pub fn sensitive(stored: store::Sensitive) -> Sensitive {
     Sensitive {
         patterns: stored.patterns.into_iter().map(pattern).collect(),
         generated_tests: stored.generated_tests as usize,
+        oldest_matchers: stored.oldest_matchers,
         masks: stored.masks,
         sample_percent: stored.sample_percent,
         interval_ms: stored.interval_ms,
@@ -282,6 +283,7 @@ fn sensitive_to_store(sensitive: Sensitive) -> store::Sensitive {
     store::Sensitive {
         patterns: sensitive.patterns.into_iter().map(pattern).collect(),
         generated_tests: sensitive.generated_tests as u32,
+        oldest_matchers: sensitive.oldest_matchers,
         masks: sensitive.masks,
         sample_percent: sensitive.sample_percent,
         interval_ms: sensitive.interval_ms,

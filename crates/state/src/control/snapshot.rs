@@ -168,7 +168,11 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         true => vec![],
         false => rolled_back(documents, &stored.name),
     };
-    let revisions = needed_revisions(documents, stored, rollout, &rolled_back);
+    let beside = rollout
+        .into_iter()
+        .flat_map(|it| documents.rollouts.beside(it));
+    let beside = Vec::from_iter(beside.filter(|it| it.prepared));
+    let revisions = needed_revisions(documents, stored, (rollout, &beside), &rolled_back);
     let returns = |number: &RevisionNumber| {
         let families = &documents.revision(&stored.name, number.0)?.value.returns_to;
         (!families.is_empty()).then(|| (*number, families.clone()))
@@ -184,10 +188,14 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         owner_change: (convert::settings_in_force(stored).owner_change)
             .effective(documents.asked_for(&stored.name)),
         rollout: rollout.map(|stored| snapshot_rollout(documents, stored)),
+        beside: Vec::from_iter(beside.iter().map(|it| snapshot_rollout(documents, it))),
         rolled_back,
         unfinished: {
+            // Masking a rollout's target does not prove it.
             let rollouts = documents.rollouts.summaries_of(&stored.name).rev();
-            let since = rollouts.take_while(|r| !r.is_completed());
+            let since = rollouts
+                .take_while(|r| !r.is_completed() || r.is_beside)
+                .filter(|r| !r.is_completed() || r.updates_target);
             since
                 .take(ROLLED_BACK_MAX)
                 .map(|r| r.id.to_string())
@@ -200,7 +208,7 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
 fn needed_revisions(
     documents: &Documents,
     stored: &store::Family,
-    rollout: Option<&store::Rollout>,
+    (rollout, beside): (Option<&store::Rollout>, &[&store::Rollout]),
     rolled_back: &[RolledBackRollout],
 ) -> BTreeMap<RevisionNumber, Vec<SnapshotRole>> {
     let needed = [
@@ -221,6 +229,7 @@ fn needed_revisions(
         .flatten()
         .chain(rolled_back.iter().map(|rolled_back| rolled_back.to))
         .chain(role_targets)
+        .chain(beside.iter().map(|it| RevisionNumber(it.to)))
         .filter_map(|n| {
             Some((
                 n,
@@ -395,7 +404,8 @@ fn snapshot_rollout(documents: &Documents, stored: &store::Rollout) -> SnapshotR
         back: stored.back,
         masks: brings_masking(documents, stored),
         replaced: (stored.replaced.iter().map(|it| RevisionNumber(it.to))).collect(),
-        running: stored.state() == RolloutState::Running,
+        running: stored.state() == RolloutState::Running
+            && documents.rollouts.beside(stored).next().is_none(),
         open_waves: stored
             .roles
             .iter()

@@ -203,6 +203,8 @@ pub(super) struct Exceptions {
     pub(super) estimate: Option<u64>,
     lost_config_ms: u64,
     is_replaced: bool,
+    #[serde(default)]
+    has_vanished: bool,
 }
 
 /// Something that the agent's applied delivery removes, and that a local file keeps.
@@ -290,6 +292,8 @@ impl Row {
             lost_config_ms: agent.lost_config.as_ref().map_or(0, |it| it.seen_ms),
             is_replaced: agent.replaced_since_ms != 0
                 && agent.replaced_since_ms == agent.link_since_ms,
+            has_vanished: agent.vanished_since_ms != 0
+                && agent.vanished_since_ms == agent.link_since_ms,
         };
         let (shape, template) = interner.shape(facts);
         let shared = shared_fields(agent, facts, shape, heard_in, interner);
@@ -543,6 +547,19 @@ impl Row {
     pub fn may_run_unseen(&self) -> bool {
         let is_replaced = self.exceptions.as_ref().is_some_and(|it| it.is_replaced);
         self.link == Link::Lost && !self.has_stopped_cleanly() && !is_replaced
+    }
+
+    /// When an absent agent was last heard from, if one is lost after this long.
+    pub fn heard_ms(&self, lost_after_ms: u64) -> u64 {
+        match self.link {
+            Link::Lost => self.link_since_ms.saturating_sub(lost_after_ms),
+            _ => self.link_since_ms,
+        }
+    }
+
+    /// Whether it was the last pod of its workload, and none has come since.
+    pub fn has_vanished(&self) -> bool {
+        self.link != Link::Connected && self.exceptions.as_ref().is_some_and(|it| it.has_vanished)
     }
 
     /// When it last started without the config that it had applied; 0 if never.

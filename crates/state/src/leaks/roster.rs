@@ -17,7 +17,7 @@ pub fn key(entry: &RosterEntry) -> Vec<u8> {
     let parts = [
         entry.name.as_bytes(),
         entry.family.as_bytes(),
-        &[entry.excepted.into()],
+        &[u8::from(entry.excepted) | (entry.standing() as u8) << 1],
     ];
     let digest = Digest::of("muster.roster.v1", &parts);
     [&prefix(&entry.overlay), &digest.as_bytes()[..16]].concat()

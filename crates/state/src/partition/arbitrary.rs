@@ -66,6 +66,7 @@ pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> SnapshotFa
         (RevisionNumber(revision), ROLES.iter().map(role).collect())
     };
     SnapshotFamily {
+        beside: vec![],
         name: name.into(),
         precedence,
         approvals: Default::default(),

@@ -122,6 +122,7 @@ mod tests {
             collector: None,
         };
         SnapshotFamily {
+            beside: vec![],
             name: name.into(),
             precedence,
             approvals: Default::default(),

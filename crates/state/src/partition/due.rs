@@ -140,7 +140,7 @@ pub fn desired_of(row: &Row, assignment: Option<Assignment<'_>>, snapshot: &Snap
 fn missed_revision(row: &Row, snapshot: &Snapshot) -> Option<RevisionNumber> {
     let delivery = row.delivery.as_deref().filter(|it| it.revision != 0)?;
     let family = snapshot.family(&delivery.family)?;
-    let open = family.rollout.as_ref().filter(|it| !it.rolls_back);
+    let open = family.rollouts().filter(|it| !it.rolls_back);
     let mut current = family.stable.into_iter().chain(open.map(|it| it.to));
     let is_current = current.any(|revision| {
         let mut roles = family.roles(revision).iter();

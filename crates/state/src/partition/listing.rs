@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use fleet::desired_state::{
-    Assignment, Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotRole, SnapshotRollout,
-    Subject, desired_borrowed, desired_for_member,
+    Assignment, Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotFamily, SnapshotRole,
+    SnapshotRollout, Subject, desired_borrowed, desired_for_member,
 };
 
 use super::subject_of;
@@ -100,7 +100,7 @@ impl<'a> Listing<'a> {
 
 impl<'a> DesiredScan<'a> {
     pub(super) fn of(columns: &'a Columns, snapshot: &'a Snapshot) -> Self {
-        let rollouts = snapshot.families.iter().filter_map(|f| f.rollout.as_ref());
+        let rollouts = snapshot.families.iter().flat_map(SnapshotFamily::rollouts);
         let list = |rollout: &SnapshotRollout| {
             let members = columns.lists.get(&rollout.id)?;
             Some((Listing::of(snapshot, &rollout.id)?, members.walk()))

@@ -7,7 +7,7 @@ mod exclusion;
 
 use fleet::bucket::{self, Bucket, LastOffer, Presence, Report, RollbackPhase, bucket};
 use fleet::desired_state::{
-    Desired, Reason, ResolvedAssignment, RevisionNumber, Snapshot, SnapshotRole, desired_borrowed,
+    Desired, Reason, ResolvedAssignment, RevisionNumber, Snapshot, desired_borrowed,
 };
 use fleet::restored::Doubt;
 use otelconfig::family::stop_delivery;
@@ -161,8 +161,9 @@ impl Case<'_> {
         if self.was_given_back() && !matches!(self.desired.reason, Reason::Wave { .. }) {
             return self.row.delivery.as_ref().map(|it| it.hash);
         }
-        let listed = self.wave.map(|wave| wave.target);
-        let target = listed.and_then(|role| target_of(self.row, role, &self.desired));
+        let target = self
+            .wave
+            .and_then(|wave| target_of(self.row, &wave, &self.desired));
         target.or_else(|| self.completed_delivery())
     }
 
@@ -291,9 +292,12 @@ fn doubt(row: &Row, snapshot: &Snapshot) -> Doubt {
 }
 
 /// A member's delivery in the target. One whose key changed after its update keeps the target of its old row.
-fn target_of<S>(row: &Row, role: &SnapshotRole, desired: &Desired<S>) -> Option<Digest> {
+fn target_of<S>(row: &Row, wave: &ResolvedAssignment<'_>, desired: &Desired<S>) -> Option<Digest> {
+    let role = wave.target;
     match desired.reason {
         Reason::Wave { .. } => desired.delivery,
+        // The target also delivers what a pinned member runs if it only brings an add-on, but not to this member.
+        Reason::Pinned => subject_of(row, None).kept_delivery(wave.family, role),
         _ => {
             let offered = row.delivery.as_ref().map(|delivery| delivery.hash);
             let kept = offered.filter(|hash| role.delivers(*hash));

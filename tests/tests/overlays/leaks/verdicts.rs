@@ -36,27 +36,79 @@ async fn a_certificate_has_the_start_and_the_watched_share_of_its_report() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_loses_a_leak_is_unknown_and_named() {
-    let mut scene = masked().await;
-    let backup = scene
+fn back_up(scene: &Scene) -> String {
+    let file = scene
         .server
         .data
         .with_file_name("all.bak")
         .display()
         .to_string();
-    scene.cli.ok(&["backup", &backup]);
-    leak(&scene, 1).await;
-    scene.fleet.agent(1).stop().await;
+    scene.cli.ok(&["backup", &file]);
+    file
+}
+
+fn restore(scene: &mut Scene, backup: &str) {
     scene.server.stop();
     std::fs::remove_dir_all(&scene.server.data).unwrap();
     scene.cli.ok(&[
         "restore",
-        &backup,
+        backup,
         "--data-dir",
         scene.server.data.to_str().unwrap(),
     ]);
     scene.server.again();
+}
+
+/// How many agents have this text in their effective config.
+fn agents_with(scene: &Scene, text: &str) -> usize {
+    let agents = scene.fleet.agents().into_iter();
+    agents
+        .filter(|it| it.effective_config().contains(text))
+        .count()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn masking_that_a_restore_forgot_is_rolled_out_again() {
+    let mut scene = scene(&[]).await;
+    let backup = back_up(&scene);
+    scene.apply(&sensitive("mask", ""));
+    complete(&scene, SENSITIVE).await;
+    restore(&mut scene, &backup);
+    until(&scene, "agents count --state conflict", "3").await;
+
+    scene.apply(&sensitive("mask", ""));
+    complete(&scene, SENSITIVE).await;
+    until(&scene, "leaks --since 3s", "Protected: 3 collectors").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_held_canary_is_masked_just_after_a_restore() {
+    let mut scene = scene(&[]).await;
+    let waves = [
+        "size: 1, gate: {checks: [converged, promote]}",
+        "size: 100%",
+    ];
+    scene.apply(&[plan("held", &waves, "hold"), web("second")].join("---\n"));
+    let held = start(&scene, "web", "--plan held");
+    until(&scene, "rollout get web", "rollout promote").await;
+    let backup = back_up(&scene);
+    restore(&mut scene, &backup);
+    until(&scene, "agents count --state connected", "3").await;
+
+    scene.apply(&sensitive("mask", ""));
+    complete(&scene, SENSITIVE).await;
+    until(&scene, "leaks --since 3s", "Protected: 3 collectors").await;
+    assert_eq!(agents_with(&scene, "second"), 1);
+    scene.state(&held, "halted").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_loses_a_leak_is_unknown_and_named() {
+    let mut scene = masked().await;
+    let backup = back_up(&scene);
+    leak(&scene, 1).await;
+    scene.fleet.agent(1).stop().await;
+    restore(&mut scene, &backup);
 
     until(&scene, "leaks", "a restore from a backup lost the evidence").await;
     expect(&scene, "leaks", 10, "Unknown: ");

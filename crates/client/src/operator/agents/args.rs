@@ -24,9 +24,9 @@ losing data, backlog, source stopped.";
 
 const RETRY_EXAMPLES: &str = "\
 After a restore, an agent has the condition \"conflict\" if its config differs from the last one the
-server remembers sending. Retrying sends the config from the restored state, which may be older. To
-keep the agent's config, apply that revision again and roll it out instead; agents that already run
-it are sent nothing.
+server remembers sending. Retrying sends the config from the restored state, which may be older and
+lacks any masking that came after the backup. To keep the agent's config, apply that revision or
+overlay again and roll it out instead; agents that already run it are sent nothing.
 
 Examples:
   muster agents retry web-1

@@ -116,6 +116,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::TooFewConverged => vec![retry, roll_back],
         Kind::LeftUntested | Kind::NoAgents => vec![accept, roll_back],
         Kind::LacksOverlay => vec![roll_back],
+        Kind::Masking => vec![("follow it", format!("rollout get overlay/{}", reason.name))],
         Kind::Outage => vec![("go on without them", accept.1)],
         Kind::TooManyUnreachable => vec![forget],
         Kind::Refill => vec![("pick other agents if none will come", restart.1)],
@@ -173,7 +174,9 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
             "muster tokens accept {} {family}/{}",
             condition.name, condition.detail
         )),
-        Kind::Conflict => Some(format!("muster agents retry {uid}")),
+        Kind::Conflict => Some(format!(
+            "to send the restored config, which lacks any later change or masking: muster agents retry {uid}"
+        )),
         Kind::NotUpgraded => Some(format!(
             "to offer a failed package again: muster agents retry {uid}"
         )),

@@ -16,6 +16,7 @@ use proto::uid::Uid;
 use crate::context::Context;
 use crate::documents::lookup;
 use crate::preview::{self, Assignment};
+use crate::revisions::beside;
 
 /// A rollout's member lists, before they are stored.
 pub(super) struct Lists {
@@ -52,8 +53,11 @@ pub(super) fn build(
         of_partition.retain(|it| is_served(it, &accepted, revision));
     }
     if !stored.parent.is_empty() {
-        let keep = |of: &mut Vec<Candidate>| of.retain(|it| is_for_overlay(it, &stored.family));
-        candidates.iter_mut().for_each(keep);
+        let documents = cx.control.read().clone();
+        for of_partition in &mut candidates {
+            beside::keep_members(&documents, stored, of_partition);
+            of_partition.retain(|it| is_for_overlay(it, &stored.family));
+        }
     }
     let blocks = revision_settings(family, revision).missing == components::Policy::Block;
     let lacking = || blocks.then(|| preview::lacking(cx, &candidates))?;

@@ -5,8 +5,9 @@ use partition::control::{Doc, Documents, rollout_state};
 use partition::ledger::{ProposeError, act, entry, put, table};
 use proto::store;
 
-use super::{Verb, VerbError, abort, change, is_halted_in_rollback};
+use super::{Verb, VerbError, abort, change};
 use crate::context::Context;
+use crate::documents::lookup::is_halted_in_rollback;
 use crate::revisions::overlay_progress;
 use crate::rollout::failures;
 
@@ -69,7 +70,7 @@ pub(super) fn retry_families(
     parent: &mut store::Rollout,
     (verb, actor, reason): (Verb, &str, &str),
 ) {
-    let has_failed = |id: &String| {
+    let has_failed = |id: &str| {
         let state = documents
             .rollouts
             .get(id)
@@ -82,7 +83,8 @@ pub(super) fn retry_families(
     let mut accepts_failure = false;
     for family in parent.overlay.iter_mut().flat_map(|it| &mut it.families) {
         family.error.clear();
-        family.retry = has_failed(&family.child);
+        let retry = family.children().any(has_failed);
+        family.retry = retry;
         accepts_failure |= family.retry && family.skipped_by.is_empty();
     }
     if accepts_failure && verb == Verb::Resume && parent.roll_back.is_none() {

@@ -12,7 +12,7 @@ use super::Reader;
 use super::incidents::Stretches;
 use crate::leaks::matches::is_unnamed;
 use crate::leaks::report::{NamedGap, Report};
-use crate::survey::scope::Agent;
+use crate::survey::scope::{Agent, runs_no_collector};
 use crate::survey::short;
 use crate::survey::verdicts::Judge;
 
@@ -95,6 +95,8 @@ impl Reader<'_> {
             let is_wanted = request.selector.as_ref().is_none_or(|it| it.matches(row))
                 && report.families.contains_key(&*agent.owner.family);
             report.collectors.all += u64::from(is_wanted && self.ran_in_period(&agent, row));
+            report.collectors.assumed_now +=
+                u64::from(is_wanted && request.ends_now && is_assumed(&agent, row));
         }
     }
 
@@ -134,6 +136,14 @@ impl Reader<'_> {
                 || is_named())
             && agent.is_subject_to(0)
     }
+}
+
+/// Whether the verdict rests on a silent agent's last config.
+pub(super) fn is_assumed(agent: &Agent<'_>, row: &Row) -> bool {
+    row.may_run_unseen()
+        && !runs_no_collector(row)
+        && agent.is_subject_to(0)
+        && agent.exception(0).is_none()
 }
 
 /// A family's time with this verdict.

@@ -1,5 +1,6 @@
 //! The present status of the agents without a stored match, from their configs and their latest exports.
 
+use fleet::protection::roster::lasting_workload;
 use fleet::protection::{Compliance, Protection};
 use fleet::usage::counts::{Step, Subject};
 use fleet::usage::series::Series;
@@ -11,6 +12,7 @@ use proto::opamp::AgentCapabilities;
 use proto::store::{LeakRowKind, Link};
 use state::inventory::Row;
 
+use super::named::is_assumed;
 use super::{Count, Reader, describe, kinds};
 use crate::leaks::examiner::{Examined, Examiner, OWN_METRICS, uncounted};
 use crate::leaks::recorder::PAUSE_MAX_S;
@@ -182,8 +184,21 @@ impl Reader<'_> {
         let by_config = agent.examined.protection();
         collectors.silent_now +=
             u64::from(agent.examined.is_silent() && by_config != Some(Protection::Updating));
+        collectors.assumed_now += u64::from(is_in_scope && is_assumed(&agent.scoped, row));
+        if agent.examined.has_vanished() {
+            collectors
+                .vanished
+                .extend(lasting_workload(row).map(|it| short(&it).to_owned()));
+        }
         if row.link != Link::Connected || agent.scoped.exception(0).is_some() {
             return;
+        }
+
+        if by_config == Some(Protection::BeforeMasking) && agent.examined.counter.is_none() {
+            *collectors
+                .unmasked_now
+                .entry(family.to_owned())
+                .or_default() += 1;
         }
         collectors.exposed_now += u64::from(by_config == Some(Protection::Exposed));
         let started_ms = agent

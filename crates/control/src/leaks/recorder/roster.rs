@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use partition::ledger::{Fatal, View, table};
-use proto::store::RosterEntry;
+use proto::store::{RosterEntry, Standing};
 use state::leaks::roster;
 
 use super::batch::Batch;
 
 /// A host or a workload in one family.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Listing {
     pub name: Box<str>,
     pub family: Box<str>,
     pub is_excepted: bool,
+    pub standing: Standing,
 }
 
 /// With its time in Unix seconds.
@@ -39,6 +40,7 @@ impl Roster {
             let (.., entry) = stored?;
             if roster::end_s(&entry) == roster::OPEN {
                 let listing = Listing {
+                    standing: entry.standing(),
                     name: entry.name.into(),
                     family: entry.family.into(),
                     is_excepted: entry.excepted,
@@ -59,6 +61,22 @@ impl Roster {
             self.unstored
                 .push_back((listing, Change::Leave(at_ms / 1000)));
         }
+    }
+
+    /// An open entry for an agent with this name that has left the scope.
+    pub fn left_scope(&self, name: &str) -> Option<Listing> {
+        let first = Listing {
+            name: name.into(),
+            family: "".into(),
+            is_excepted: false,
+            standing: Standing::Reported,
+        };
+        let mut own = self
+            .open
+            .range(first..)
+            .map(|it| &**it.0)
+            .take_while(|it| *it.name == *name);
+        own.find(|it| it.standing == Standing::LeftScope).cloned()
     }
 
     /// Moves an agent from the listings that it has to the `wanted` ones.
@@ -110,6 +128,7 @@ impl Roster {
                 name: listing.name.to_string(),
                 family: listing.family.to_string(),
                 excepted: listing.is_excepted,
+                standing: listing.standing.into(),
                 ..RosterEntry::default()
             };
             batch.update_roster(empty, |entry| match change {

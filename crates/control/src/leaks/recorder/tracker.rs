@@ -2,6 +2,7 @@
 
 mod agents;
 mod exports;
+mod listings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use otelconfig::add::sensitive::gap::Gap;
 use otelconfig::judge::gaps::Cause;
 use partition::Partition;
 use partition::ledger::Fatal;
-use proto::store::{GapSpan, LeakRecording, LeakRow, LeakRowKind, WatchPosition};
+use proto::store::{GapSpan, LeakRecording, LeakRow, LeakRowKind, Standing, WatchPosition};
 use proto::uid::Uid;
 use state::leaks::rows::ANY;
 
@@ -314,11 +315,14 @@ impl Tracker {
                     .verdict()
                     .is_some_and(|it| it.gap == Some(Gap::Silent))
         };
-        recording.silent = watches()
-            .filter(|it| is_silent(it.1))
-            .take(SILENT_MAX)
-            .map(|it| it.0.to_vec())
-            .collect();
+        // Those without masking come first, because a successor ends their unknown time.
+        let unmasked = self.agents.iter().filter(|(_, it)| is_silent(&it.watch));
+        let assumed = self
+            .agents
+            .iter()
+            .filter(|(_, it)| it.standing() == Some(Standing::Assumed) && !is_silent(&it.watch));
+        let silent = unmasked.chain(assumed).take(SILENT_MAX);
+        recording.silent = silent.map(|(uid, _)| uid.as_bytes().to_vec()).collect();
 
         let positions = watches().filter_map(|(uid, watch)| {
             let it = watch.position(recording.complete_s * 1000)?;

@@ -87,13 +87,16 @@ fn suspects(partition: &Partition, rollout: &store::Rollout, matches: &Matches) 
     .collect()
 }
 
-/// A member that has applied the revision can lack masking only through a local file, or its debug log.
+/// A member that has applied the revision can lack masking only through a local file, its own log or its build.
 fn describe(cause: Cause, detail: &str) -> String {
     let remedy = match cause {
         Cause::LocalPipeline => {
             "set `localConfig: replace` on the role, or edit the host's local config file"
         }
-        Cause::FamilyConfig => "set it to `info`, or give the agent an exception in the overlay",
+        Cause::FamilyConfig => {
+            "change service.telemetry.logs, or give the agent an exception in the overlay"
+        }
+        Cause::MissingComponent => return short(detail).to_owned(),
         _ => "edit the host's local config file",
     };
     format!("{}: {remedy}", short(detail))

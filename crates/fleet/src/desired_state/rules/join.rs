@@ -78,9 +78,12 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
 impl<'a, F: Facts> Joiner<'_, 'a, F> {
     /// `None` if the family has no config for the agent.
     fn choose(&self, pins: &[SnapshotPin]) -> Option<Choice<'a>> {
-        first_match![
-            // A new agent that matches a pin gets the pinned revision.
-            self.pinned(pins),
+        // A new agent that matches a pin gets the pinned revision.
+        if let Some(pinned) = self.pinned(pins) {
+            return Some(pinned);
+        }
+
+        let chosen = first_match![
             // An agent that has the target of a paused rollout keeps it until a rollback reaches its role.
             self.paused_target(),
             // An agent gets a rollout's target once the last wave of its role has passed.
@@ -89,7 +92,11 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
             self.masked_target(),
             // Any other agent gets the stable revision, or its replacement after `muster rollout back`.
             self.stable(),
-        ]
+        ]?;
+        match self.family.masked(chosen.revision, self.agent.revision) {
+            masked if masked == chosen.revision => Some(chosen),
+            masked => self.at(masked),
+        }
     }
 
     fn pinned(&self, pins: &[SnapshotPin]) -> Option<Choice<'a>> {

@@ -92,11 +92,7 @@ impl<'a, F: Facts> Subject<'a, F> {
     }
 
     /// The agent's delivery in a role, by [`Self::key_in`] and [`Self::addons_in`].
-    pub(super) fn kept_delivery(
-        &self,
-        family: &SnapshotFamily,
-        role: &SnapshotRole,
-    ) -> Option<Digest> {
+    pub fn kept_delivery(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Option<Digest> {
         let row = match role.rows() {
             Some(rows) => rows.position_of(self.key_in(family, role)?)?,
             None => 0,

@@ -94,7 +94,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     fn destination_in_family(&self, old_role: &str) -> Option<Destination<'a>> {
         let (agent, family) = (self.agent, self.family);
         let stable = self.taken_from.map_or(self.rollout.from, |_| family.stable);
-        let revision = self.rollback_revision().or(stable)?;
+        let revision = family.masked(self.rollback_revision().or(stable)?, agent.revision);
         if let Some((earlier, role)) = self.case.earlier_owner(family, revision) {
             return self
                 .case

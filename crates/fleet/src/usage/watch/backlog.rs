@@ -55,7 +55,7 @@ impl Backlog {
         let shows_more =
             shown.has_surplus || shown.is_backed_up || export.queued == Queued::Stalled;
         let may_inherit = std::mem::take(&mut self.may_inherit) && !shown.has_own_queues;
-        if may_inherit && export.is_first && shows_more {
+        if (may_inherit || shown.has_reopened_queue) && export.is_first && shows_more {
             self.holding.get_or_insert(Protection::Unknown);
         }
         let held = self

@@ -51,6 +51,16 @@ fn or_none(parts: &[String]) -> String {
     }
 }
 
+/// `a, b and 3 more`. `None` if there are none.
+fn named(all: &BTreeSet<&String>) -> Option<String> {
+    let names = all.iter().take(NAMED_MAX).join(", ");
+    match all.len() {
+        0 => None,
+        1..=NAMED_MAX => Some(names),
+        count => Some(format!("{names} and {} more", count - NAMED_MAX)),
+    }
+}
+
 fn incidents(audit: &Audit) -> Vec<Answer> {
     let mut answers = Vec::new();
     if !audit.protected.is_empty() {
@@ -185,13 +195,20 @@ impl Statement {
             let all = BTreeSet::from_iter(
                 all.map(|(name, uid)| if name.is_empty() { uid } else { name }),
             );
-            let names = all.iter().take(NAMED_MAX).join(", ");
-            match all.len() {
-                0 => {}
-                1..=NAMED_MAX => answers.push((label, names)),
-                count => answers.push((label, format!("{names} and {} more", count - NAMED_MAX))),
-            }
+            answers.extend(named(&all).map(|it| (label, it)));
         }
+
+        let covered = || self.audit.iter().flat_map(|it| &it.covered);
+        let silent = covered().filter(|it| !it.assumed.is_empty());
+        let silent = named(&silent.map(|it| &it.name).collect());
+        answers.extend(silent.map(|it| {
+            (
+                "Assumed",
+                format!("{it}, while silent: Muster takes a silent agent to keep its last config"),
+            )
+        }));
+        let left = covered().filter(|it| !it.left_scope.is_empty());
+        answers.extend(named(&left.map(|it| &it.name).collect()).map(|it| ("Left the scope", it)));
         answers
     }
 

@@ -29,6 +29,9 @@ pub struct Audit {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Covered {
+    /// The times in which an agent of it was silent, and is taken to have kept its config. Since 0.7.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assumed: Vec<[String; 2]>,
     /// It had an accepted exception, so the verdict makes no claim about it.
     pub excepted: bool,
     pub family: String,
@@ -36,8 +39,11 @@ pub struct Covered {
     pub incidents: Vec<String>,
     /// It was absent for parts of its times.
     pub intermittent: bool,
+    /// The times in which the overlay no longer selected an agent of it. Since 0.7.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_scope: Vec<[String; 2]>,
     pub name: String,
-    /// Each start with its end.
+    /// Each start with its end, for the times in which an agent of it reported.
     pub times: Vec<[String; 2]>,
 }
 
@@ -121,21 +127,35 @@ impl Audit {
 
 impl Covered {
     pub fn describe_times(&self) -> String {
-        let mut times = self
-            .times
-            .iter()
-            .map(|[from, to]| format!("{from} to {to}"));
+        let list = |times: &[[String; 2]]| {
+            times
+                .iter()
+                .map(|[from, to]| format!("{from} to {to}"))
+                .join(", ")
+        };
         let absences = if self.intermittent {
             ", with further absences"
         } else {
             ""
         };
-        times.join(", ") + absences
+        let parts = [
+            ("", list(&self.times) + absences),
+            ("silent and assumed unchanged ", list(&self.assumed)),
+            ("out of scope ", list(&self.left_scope)),
+        ];
+        let given = parts.into_iter().filter(|it| !it.1.is_empty());
+        given
+            .map(|(words, times)| format!("{words}{times}"))
+            .join("; ")
     }
 
     pub fn result(&self) -> String {
         match (self.excepted, self.incidents.is_empty()) {
             (true, _) => "under an accepted exception".to_owned(),
+            (_, true) if !self.left_scope.is_empty() => {
+                "no incident while it was in scope".to_owned()
+            }
+            (_, true) if !self.assumed.is_empty() => "no incident while it reported".to_owned(),
             (_, true) => "no incident".to_owned(),
             _ => self.incidents.join(", "),
         }

@@ -7,7 +7,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Pending,
-    /// It has an open rollout of its own, or a freeze holds it.
+    /// A freeze holds it, or it has an open rollout that the overlay must wait for.
     Busy,
     /// Its rollout for the overlay has not ended.
     Open,

@@ -75,11 +75,15 @@ impl Sensitive {
 
     fn native_limits(&self) -> String {
         let mut text = self.unseen("profiles, entity references");
-        if self.has_built_in("card") || self.has_built_in("token") {
-            text += "; matchers before version 3 miss form-encoded cards and tokens in URLs";
+        // An agent with older matchers than the overlay names is exposed, so those are no limit of a protected one.
+        if self.oldest_matchers == 0 || self.has_wide_ip() {
+            text += "; matchers before version 5 miss values next to the escapes of web servers, log daemons and some JSON encoders";
+            if self.has_built_in("token") {
+                text += "; matchers before version 4 miss tokens that only the name of an attribute or a JSON field gives away";
+            }
         }
-        if self.has_built_in("token") {
-            text += "; matchers before version 4 miss tokens that only the name of an attribute or a JSON field gives away";
+        if self.has_wide_ip() && (self.has_built_in("card") || self.has_built_in("token")) {
+            text += "; matchers before version 3 miss form-encoded cards and tokens in URLs";
         }
         if self.has_wide_ip() {
             return text;
@@ -102,6 +106,8 @@ impl Sensitive {
             ""
         };
         let mut text = self.unseen(&format!("span links, bytes values, profiles{exemplars}"));
+        text +=
+            r"; so are values and key names next to an escape such as \x22, #012, &quot; or \u0022";
         if release < DEFAULT_RELEASE {
             text += "; older collectors, such as 0.146, also miss a resource's schema URL";
         }

@@ -1,8 +1,12 @@
 //! Where records leave a collector, and what is masked on the way there.
+//!
+//! They leave through the exporters of its pipelines, which [`Exits`] follows, or by an [`Escape`].
 
 use std::collections::BTreeSet;
 
-use super::{branch, masks};
+use super::gap::Gap;
+use super::{Sensitive, branch, masks};
+use crate::add::telemetry::exports_log_elsewhere;
 use crate::judge::gaps::Verdict;
 use crate::read::model::{Config, Kind};
 use crate::read::search::Topology;
@@ -13,7 +17,68 @@ use serde::{Deserialize, Serialize};
 const NAMES_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 128;
 
-pub const LOG_LEVEL: [&str; 4] = ["service", "telemetry", "logs", "level"];
+const LOG_LEVEL: [&str; 4] = ["service", "telemetry", "logs", "level"];
+const LOG_PROCESSORS: [&str; 4] = ["service", "telemetry", "logs", "processors"];
+
+/// A way in which unmasked values leave a collector although each of its pipelines masks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Escape {
+    /// The native engine's matchers find less than the overlay was written for.
+    OlderMatchers,
+    /// Any component's error can quote the record that caused it, at any log level.
+    ExportedLog,
+    /// Processors write each record to the collector's own log before it is masked.
+    DebugLog,
+}
+
+impl Escape {
+    /// The first by which values get past this overlay.
+    pub fn of(config: &Value, sensitive: &Sensitive) -> Option<Self> {
+        let has_older_matchers = || {
+            sensitive
+                .has_older_matchers(config)
+                .then_some(Self::OlderMatchers)
+        };
+        Self::through_log(config).or_else(has_older_matchers)
+    }
+
+    /// These get past any masking.
+    pub fn through_log(config: &Value) -> Option<Self> {
+        let level = config.at(&LOG_LEVEL).and_then(Value::as_str);
+        if level.is_some_and(|it| it.eq_ignore_ascii_case("debug")) {
+            return Some(Self::DebugLog);
+        }
+        exports_log_elsewhere(config).then_some(Self::ExportedLog)
+    }
+
+    pub fn gap(self) -> Gap {
+        match self {
+            Self::OlderMatchers => Gap::OlderVersion,
+            Self::ExportedLog => Gap::ExportedLog,
+            Self::DebugLog => Gap::DebugLog,
+        }
+    }
+
+    /// The setting that opens it.
+    pub fn path(self) -> &'static [&'static str] {
+        match self {
+            Self::OlderMatchers => &["processors"],
+            Self::ExportedLog => &LOG_PROCESSORS,
+            Self::DebugLog => &LOG_LEVEL,
+        }
+    }
+
+    /// A sentence about an agent.
+    pub fn detail(self) -> &'static str {
+        match self {
+            Self::OlderMatchers => {
+                "its matchers are older than the overlay needs: rebuild its collector with this release's processor"
+            }
+            Self::ExportedLog => "it exports its own log, whose errors can quote unmasked records",
+            Self::DebugLog => "its log level is debug, so its own log can have unmasked records",
+        }
+    }
+}
 
 /// It follows the same paths as config search and the map of flows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -37,10 +102,9 @@ impl Exits {
             it.reached(Kind::Processor)
                 .flat_map(move |id| masks::patterns(config, id, it.signal()))
         }));
-        let masked = patterns
-            .into_iter()
-            .take(NAMES_MAX)
-            .filter(|it| !has_debug_log(merged) && topology.unmasked(it).is_disjoint(&exporting));
+        let masked = patterns.into_iter().take(NAMES_MAX).filter(|it| {
+            Escape::through_log(merged).is_none() && topology.unmasked(it).is_disjoint(&exporting)
+        });
         Some(Exits {
             masked: bounded(masked),
             pipelines: bounded(exporting.into_iter()),
@@ -65,12 +129,6 @@ pub fn counters(config: &Value) -> Vec<u32> {
     };
     let ids = Config::of(config).defined(Kind::Connector);
     ids.filter_map(counter).take(NAMES_MAX).collect()
-}
-
-/// At the debug level, processors write each record to the collector's own log before it is masked.
-pub fn has_debug_log(config: &Value) -> bool {
-    let level = config.at(&LOG_LEVEL).and_then(Value::as_str);
-    level.is_some_and(|it| it.eq_ignore_ascii_case("debug"))
 }
 
 fn bounded<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {

@@ -23,11 +23,13 @@ pub enum Gap {
     RestoredHost = 17,
     /// Never shown: time that was stored as protected, and has since been stored again with another verdict.
     Retracted = 18,
+    ExportedLog = 19,
+    Vanished = 20,
 }
 
 /// Each cause with its name and its meaning. Certificates carry the names, so they must not change.
 #[rustfmt::skip]
-const WORDS: [(Gap, &str, &str); 17] = [
+const WORDS: [(Gap, &str, &str); 19] = [
     (Gap::NoOverlay, "no overlay", "agents ran without the overlay, or with a pipeline that is not counted"),
     (Gap::Starting, "starting", "new agents ran before their first config or their first counts"),
     (Gap::OlderVersion, "older version", "agents ran a version of the overlay that finds less"),
@@ -45,6 +47,8 @@ const WORDS: [(Gap, &str, &str); 17] = [
     (Gap::ReturnedUnmasked, "returned unmasked", "agents were silent, and returned with a config that does not mask"),
     (Gap::DebugLog, "debug log", "collectors could write unmasked records to their own debug log"),
     (Gap::RestoredHost, "restored host", "agents started with an earlier config, as after the restore of a host"),
+    (Gap::ExportedLog, "exported log", "collectors exported their own log, whose errors can quote unmasked records"),
+    (Gap::Vanished, "vanished", "all pods of a workload had left, and collectors without Muster may have replaced them"),
 ];
 
 impl Gap {

@@ -6,9 +6,14 @@
 use super::branch::{self, NATIVE};
 use super::{Sensitive, escape_references};
 use crate::judge::leak_test::Signal;
-use crate::read::model::{NOP, write};
+use crate::read::model::{NOP, type_of, write};
 use crate::value::build::map;
 use crate::value::{Map, Value};
+
+/// The version of the matchers in `processor/`. A new overlay needs it.
+pub const MATCHERS: u32 = 5;
+/// Earlier matchers miss form-encoded cards and the tokens in URLs, which every overlay with those patterns is to mask.
+const FIRST_WITH_FORMS: u32 = 3;
 
 pub(super) const IP: &str = "ip";
 pub(super) const PRIVATE_IP: &str = "private-ip";
@@ -42,6 +47,23 @@ impl Sensitive {
                 .native_config
                 .lines()
                 .any(|it| it.trim() == "matcher_version: 1")
+    }
+
+    /// Whether a collector's effective config shows that it masks for this overlay with matchers that do not satisfy it.
+    pub(super) fn has_older_matchers(&self, config: &Value) -> bool {
+        let needed = match self.oldest_matchers {
+            _ if self.has_wide_ip() => 0,
+            0 if self.has_built_in("card") || self.has_built_in("token") => FIRST_WITH_FORMS,
+            version => version,
+        };
+
+        let suffix = format!(".{:08x}", self.counter);
+        let processors = config.at(&["processors"]).and_then(Value::as_map);
+        let mut own = processors
+            .into_iter()
+            .flatten()
+            .filter(|(id, _)| type_of(id) == NATIVE && id.ends_with(&suffix));
+        own.any(|(_, settings)| matches!(settings.at(&["matcher_version"]), Some(Value::Int(it)) if (1..needed.into()).contains(it)))
     }
 
     /// Whether it has `ip`, and no pattern for private addresses.

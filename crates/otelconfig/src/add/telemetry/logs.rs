@@ -54,6 +54,28 @@ impl Telemetry {
     }
 }
 
+/// Whether this log processor is the one that [`Telemetry::logs`] adds.
+fn is_ours(processor: &Value) -> bool {
+    let endpoint = processor.at(&["batch", "exporter", "otlp", "endpoint"]);
+    processor.at(&["batch", "export_timeout"]) == Some(&Value::Int(TIMEOUT_MS))
+        && (endpoint.and_then(Value::as_str)).is_some_and(|it| it.ends_with(LOGS_SUFFIX))
+}
+
+/// Whether a config sends the collector's own log over the network, to another destination than Muster.
+pub fn exports_log_elsewhere(config: &Value) -> bool {
+    let processors = config
+        .at(&LOGS)
+        .and_then(|it| it.at(&["processors"])?.as_list());
+    let sends = |processor: &Value| {
+        let exporters = ["batch", "simple"].map(|kind| processor.at(&[kind, "exporter", "otlp"]));
+        exporters.into_iter().flatten().any(|it| !it.is_null())
+    };
+    processors
+        .into_iter()
+        .flatten()
+        .any(|it| sends(it) && !is_ours(it))
+}
+
 /// Takes what [`Telemetry::logs`] adds out of a merged config. Returns whether it was there.
 pub fn remove_log_exporter(config: &mut Value) -> bool {
     let Some(Value::Map(logs)) = Value::at_mut(config, &LOGS) else {
@@ -62,12 +84,7 @@ pub fn remove_log_exporter(config: &mut Value) -> bool {
     let Some(Value::List(processors)) = logs.get_mut("processors") else {
         return false;
     };
-    let is_ours = |it: &mut Value| {
-        let endpoint = it.at(&["batch", "exporter", "otlp", "endpoint"]);
-        it.at(&["batch", "export_timeout"]) == Some(&Value::Int(TIMEOUT_MS))
-            && (endpoint.and_then(Value::as_str)).is_some_and(|it| it.ends_with(LOGS_SUFFIX))
-    };
-    let was_there = processors.pop_if(is_ours).is_some();
+    let was_there = processors.pop_if(|it| is_ours(it)).is_some();
     if was_there {
         if processors.is_empty() {
             logs.remove("processors");
@@ -139,6 +156,30 @@ mod tests {
         let opaque = flow(r#"{service: {telemetry: {logs: "${file:l.yaml}"}}}"#);
         assert!(with_errors(None).overlay(&opaque).is_err());
         assert!(Telemetry::default().overlay(&opaque).is_ok());
+    }
+
+    #[test]
+    fn only_another_exporter_than_ours_sends_the_log_elsewhere() {
+        let vendor = "{exporter: {otlp: {endpoint: 'https://vendor.example/v1/logs'}}}";
+        for (processors, expected) in [
+            (String::new(), false),
+            (
+                "{simple: {exporter: {console: {}, otlp: null}}}".to_owned(),
+                false,
+            ),
+            (format!("{{simple: {vendor}}}"), true),
+            (format!("{{batch: {vendor}, simple: null}}"), true),
+        ] {
+            let config = flow(&format!(
+                "{{service: {{telemetry: {{logs: {{processors: [{processors}]}}}}}}}}"
+            ));
+            let generated = with_errors(None).overlay(&config).unwrap();
+            assert_eq!(
+                [&config, &generated].map(exports_log_elsewhere),
+                [expected; 2],
+                "{processors}"
+            );
+        }
     }
 
     #[test]

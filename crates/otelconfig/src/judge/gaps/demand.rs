@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::lost::{Loss, losses};
 use super::settings::{added_settings, is_empty, missing_setting};
 use crate::add::overlay::{Insertion, Overlay, signals};
-use crate::add::sensitive::exits::{Exits, has_debug_log};
+use crate::add::sensitive::exits::{Escape, Exits};
 use crate::add::sensitive::{branch, masks, sources};
 use crate::add::telemetry;
 use crate::judge::validate::{Finding, Policy, Rule, Severity, check_policies};
@@ -61,8 +61,8 @@ pub enum Verdict {
     Unknown(String),
     /// Every pipeline has the overlay's components, but one of them has other settings.
     Altered(String),
-    /// Its pipelines mask, but the collector's own log gets the records before they do.
-    DebugLog,
+    /// Its pipelines mask, but values get past them.
+    Escapes(Escape),
     /// Never empty.
     Broken(Vec<String>),
 }
@@ -92,7 +92,7 @@ impl Verdict {
     pub fn detail(&self) -> &str {
         match self {
             Verdict::Unaffected | Verdict::Met => "",
-            Verdict::DebugLog => "its log level is debug, so its own log can have unmasked records",
+            Verdict::Escapes(it) => it.detail(),
             Verdict::Unknown(text) | Verdict::Altered(text) => text,
             Verdict::Broken(texts) => texts.first().map_or("", String::as_str),
         }
@@ -276,8 +276,10 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value, has_counter
     if !overlay.is_removal() && !overlay.selects_a_pipeline(config) {
         return Verdict::Unaffected;
     }
-    if gaps.is_empty() && overlay.masking().is_some() && has_debug_log(config) {
-        return Verdict::DebugLog;
+    if gaps.is_empty()
+        && let Some(escape) = overlay.masking().and_then(|it| Escape::of(config, it))
+    {
+        return Verdict::Escapes(escape);
     }
     let inserted = overlay.insert.iter().map(|it| (it.kind, it.id.as_str()));
     // Other statements that still mask can be another version's.

@@ -18,7 +18,7 @@ const EMPTY_BY_DEFAULT: [&str; 10] = [
     "transform",
 ];
 
-/// Settings that collectors report without being given them, and that exempt no data.
+/// Settings that collectors report without being given them. They exempt no data, or are judged as an `Escape`.
 const NEUTRAL: [&str; 5] = [
     "error_mode",
     "hmac_key",

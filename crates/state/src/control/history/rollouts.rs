@@ -21,6 +21,10 @@ pub struct RolloutSummary {
     pub prepared: bool,
     /// An overlay's rollout started it.
     pub is_child: bool,
+    /// It is a child for which another rollout of its family waits.
+    pub is_beside: bool,
+    /// See [`Rollout::updates_target`].
+    pub updates_target: bool,
     pub has_overrides: bool,
     pub awaits_review: bool,
 }
@@ -89,17 +93,23 @@ impl Rollouts {
     /// Those that the rollout of an overlay has started, earlier attempts included.
     pub fn children<'r>(&'r self, parent: &'r Rollout) -> impl Iterator<Item = &'r Doc<Rollout>> {
         let listed = parent.overlay.iter().flat_map(|it| &it.families);
-        listed
-            .filter(|it| !it.child.is_empty())
-            .flat_map(move |family| {
-                let is_candidate = move |it: &RolloutSummary| {
-                    it.is_child
-                        && (*it.id == *family.child
-                            || (&*parent.id..&*family.child).contains(&&*it.id))
-                };
-                self.matching(&family.family, is_candidate)
-                    .filter(|it| it.value.parent == parent.id)
-            })
+        listed.flat_map(move |family| {
+            let newest = family.children().max().unwrap_or_default();
+            let is_candidate = move |it: &RolloutSummary| {
+                it.is_child
+                    && (family.children().any(|id| *id == *it.id)
+                        || (&*parent.id..newest).contains(&&*it.id))
+            };
+            self.matching(&family.family, is_candidate)
+                .filter(|it| it.value.parent == parent.id)
+        })
+    }
+
+    /// The open children for which a rollout waits.
+    pub fn beside<'r>(&'r self, rollout: &'r Rollout) -> impl Iterator<Item = &'r Rollout> {
+        let open = self.matching(&rollout.family, |it| it.is_beside && it.is_open());
+        open.map(|it| &*it.value)
+            .filter(|it| it.beside == rollout.id)
     }
 
     /// Reads every rollout that was ever stored, so it is only for tests.
@@ -148,6 +158,8 @@ impl Rollouts {
             state: fields.state(),
             prepared: fields.prepared,
             is_child: !fields.parent.is_empty(),
+            is_beside: !fields.beside.is_empty(),
+            updates_target: fields.updates_target,
             has_overrides: !fields.overrides.is_empty(),
             awaits_review: fields.debt.is_some_and(|it| it.reviewed_ms == 0),
         })

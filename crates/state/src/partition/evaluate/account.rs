@@ -152,6 +152,9 @@ impl Evaluator<'_> {
             };
             account::add(account, loss);
         }
+        if let Some(stop) = &exposure.stop {
+            account::note_abandoned(account, stop, ordered_ms);
+        }
         account.stop = exposure.stop.map(|it| store::Stop {
             ordered_ms,
             started_unix_nano,
@@ -167,8 +170,10 @@ impl Evaluator<'_> {
         }
 
         let exposure = self.ctx.queues.exposure(self.uid, &self.agent, next);
-        if exposure.stop.is_some_and(|it| !it.abandoned.is_empty()) {
-            account::add(account::of(&mut self.agent), unknown_loss(self.ctx.now_ms));
+        if let Some(stop) = exposure.stop.filter(|it| !it.abandoned.is_empty()) {
+            let account = account::of(&mut self.agent);
+            account::note_abandoned(account, &stop, self.ctx.now_ms);
+            account::add(account, unknown_loss(self.ctx.now_ms));
         }
     }
 

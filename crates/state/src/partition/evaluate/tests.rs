@@ -42,6 +42,7 @@ fn snapshot(incarnation: u16, needs: &Arc<Used>) -> Snapshot {
         collector: None,
     };
     let family = SnapshotFamily {
+        beside: vec![],
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),

@@ -194,7 +194,7 @@ pub fn excluded_condition(
         wave: Some(wave),
         was_offered: wave.was_offered(&subject_of(row, Some(*assignment))),
         decider: Decider::of(desired),
-        target: target_of(row, wave.target, desired),
+        target: target_of(row, &wave, desired),
     };
     let roles = wave.family.roles(wave.rollout.to);
     let why = listed.exclusion(|| count_roles(roles, assignment.role, row))?;

@@ -34,6 +34,7 @@ fn a_member_that_matches_another_role_is_excluded() {
     let mut snapshot = snapshot(&mut Draw(1));
     snapshot.pins.clear();
     snapshot.families = vec![SnapshotFamily {
+        beside: vec![],
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),
@@ -126,6 +127,7 @@ fn applied(family: &str, revision: u64) -> store::Delivery {
 /// Families whose stable revision 2 selects agents labelled "agent". The first has the highest precedence.
 fn families(names: &[&str], owner_change: OwnerChange) -> Snapshot {
     let family = |(precedence, name): (i64, &&str)| SnapshotFamily {
+        beside: vec![],
         name: (*name).into(),
         precedence,
         approvals: Default::default(),
@@ -479,6 +481,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     };
     let target = fleet::desired_state::RevisionNumber(1);
     let family = fleet::desired_state::SnapshotFamily {
+        beside: vec![],
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),

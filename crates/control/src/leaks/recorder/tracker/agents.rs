@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
-use fleet::protection::{AgentVerdict, Compliance, Protection};
+use fleet::protection::{AgentVerdict, Protection};
 use fleet::usage::watch::{GOODBYE_MS, Position, Stretch, Watch};
 use otelconfig::add::sensitive::gap::Gap;
 use otelconfig::judge::gaps::Verdict;
@@ -18,7 +18,6 @@ use state::inventory::{Interner, Row};
 use super::{Tracked, Tracker};
 use crate::leaks::examiner::Examined;
 use crate::leaks::matches;
-use crate::leaks::recorder::roster::Listing;
 use crate::leaks::recorder::rules::Group;
 use crate::survey::verdicts::Judge;
 use crate::survey::{scope, short};
@@ -27,8 +26,8 @@ use crate::survey::{scope, short};
 const UID_AGE_MS_MAX: u64 = 3_600_000;
 /// A collector that registers within this time is new. An older one may have been counted before it was forgotten.
 const REGISTRATION_MS: u64 = 30_000;
-/// For this long after a rollout of the overlay, a queue that a new pod finds can have records from before it.
-const INHERITANCE_MS: u64 = 86_400_000;
+/// For this long after a rollout of the overlay, a queue that is left on a disk can have records from before it.
+pub(super) const INHERITANCE_MS: u64 = 86_400_000;
 
 impl Tracker {
     /// Reads the agents whose records have changed.
@@ -139,6 +138,10 @@ impl Tracker {
                 .watch
                 .connect(agent.said_goodbye.then_some(started_ms), self.now_ms);
         }
+        // A vanished workload is unknown from its last goodbye on, although that is found later.
+        if examined.has_vanished() {
+            agent.watch.connect(None, self.now_ms);
+        }
         agent.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
 
         let opened_ms = agent.watch.open_since_ms();
@@ -147,7 +150,8 @@ impl Tracker {
         self.follow_config(row, &examined, &mut agent, offered_ms.unwrap_or(started_ms));
         agent.group = group;
         agent.is_forgotten = false;
-        self.follow_absence(partition, row, &examined, &mut agent, opened_ms);
+        Self::follow_absence(partition, row, &examined, &mut agent, self.now_ms);
+        self.list(partition, row, &examined, &mut agent, opened_ms);
 
         // A new gap is committed with this pass.
         if agent.watch.verdict() != before
@@ -219,6 +223,18 @@ impl Tracker {
 
         let has_changed =
             std::mem::replace(&mut agent.effective, row.effective.clone()) != row.effective;
+        // New rules say nothing about the last moments of an agent that is gone.
+        let goes_on = |it: AgentVerdict| matches!(it.gap, Some(Gap::Silent | Gap::Vanished));
+        let is_gone = row.link != Link::Connected
+            && !examined
+                .verdict
+                .into_iter()
+                .chain(agent.watch.verdict())
+                .any(goes_on);
+        if is_gone && !has_changed && agent.watch.is_decided() {
+            return;
+        }
+
         self.set(
             row.uid,
             agent,
@@ -267,46 +283,19 @@ impl Tracker {
         }
     }
 
-    /// An absent agent's time ends, unless it may run without masking. It is on the roster for as long, from `opened_ms` on.
+    /// An absent agent's time ends, unless it may run without masking.
     fn follow_absence(
-        &mut self,
         partition: &Partition,
         row: &Row,
         examined: &Examined<'_>,
         agent: &mut Tracked,
-        opened_ms: Option<u64>,
+        now_ms: u64,
     ) {
-        let goes_on = row.link == Link::Connected || examined.is_silent();
-        if examined.is_silent() {
-            agent.watch.connect(None, self.now_ms);
-        }
-
-        let is_in_scope = !matches!(
-            examined.compliance,
-            Compliance::NoCollector | Compliance::NotSelected
-        );
-        let has_run = goes_on || opened_ms.is_some_and(|it| it < row.link_since_ms);
-        let mut wanted = Vec::new();
-        if is_in_scope && has_run {
-            wanted.extend(matches::listed_as(row).into_iter().map(|name| Listing {
-                name: name.into(),
-                family: agent.group.family.as_str().into(),
-                is_excepted: agent.group.is_excepted,
-            }));
-        }
-        let since_ms = opened_ms.filter(|_| agent.listed.is_empty());
-        self.roster
-            .update(&mut agent.listed, wanted, since_ms.unwrap_or(self.now_ms));
-
-        if !goes_on {
-            let silent_ms = if row.link == Link::Left {
-                0
-            } else {
-                partition.lost_after_ms()
-            };
+        if examined.is_silent() || examined.has_vanished() {
+            agent.watch.connect(None, now_ms);
+        } else if row.link != Link::Connected {
+            let silent_ms = row.link_since_ms - row.heard_ms(partition.lost_after_ms());
             agent.watch.disconnect(row.link_since_ms, silent_ms);
-            self.roster
-                .update(&mut agent.listed, vec![], row.link_since_ms);
         }
     }
 

@@ -9,6 +9,7 @@ use proto::store::{self, LeakCount, LeakRow, LeakRowKind, MatchSpan};
 use proto::uid::Uid;
 use state::leaks::counts;
 
+use super::agents::INHERITANCE_MS;
 use super::{Tracked, Tracker};
 use crate::leaks::recorder::batch::Batch;
 use crate::leaks::recorder::rules::{Group, Rules};
@@ -43,10 +44,10 @@ impl Tracked {
                 .any(|(sent, examined)| *sent > examined),
             ..Shown::default()
         };
-        if counter != 0
-            && self.watch.may_hold_unmasked()
-            && (export.is_first || export.queued == Queued::Flowing && shown.matches.is_none())
-        {
+        let is_draining = self.watch.may_hold_unmasked()
+            && export.queued == Queued::Flowing
+            && shown.matches.is_none();
+        if counter != 0 && (export.is_first || is_draining) {
             shown = with_queues(shown)?;
         }
         Ok((
@@ -83,7 +84,12 @@ impl Tracker {
         // Totals that a new leader found in its memory have no interval.
         if export.to_ms != 0 {
             let (stretches, counter) = agent.divide_time(&self.rules, export, step, |shown| {
-                with_queues(partition, uid, shown)
+                with_queues(
+                    partition,
+                    uid,
+                    shown,
+                    self.rules.rolled_out_ms + INHERITANCE_MS,
+                )
             })?;
             for stretch in stretches.into_iter().flatten() {
                 self.add(uid, &mut agent, stretch, counter);
@@ -188,8 +194,14 @@ fn select(step: &Step, is_wanted: fn(&Subject) -> bool) -> impl Iterator<Item = 
         .map(counts::to_store)
 }
 
-/// Adds what the agent's configs show about its queues. Without its record, the worst is assumed.
-fn with_queues(partition: &Partition, uid: Uid, shown: Shown) -> Result<Shown, Fatal> {
+/// Adds what the agent's configs show about its queues. Without its record, the worst is assumed. A queue that was
+/// abandoned before `unmasked_until_ms` can have unmasked records.
+fn with_queues(
+    partition: &Partition,
+    uid: Uid,
+    shown: Shown,
+    unmasked_until_ms: u64,
+) -> Result<Shown, Fatal> {
     let Some((_, agent)) = partition
         .ledger
         .get::<store::Agent>(table::AGENT, uid.as_bytes())?
@@ -202,7 +214,11 @@ fn with_queues(partition: &Partition, uid: Uid, shown: Shown) -> Result<Shown, F
     };
 
     let configs = partition.exporters_of(&agent);
+    let mut abandoned = agent.account.iter().flat_map(|it| &it.abandoned);
+    let is_open = |id: &str| configs.running.exporters.persistent().any(|it| it == id);
     Ok(Shown {
+        has_reopened_queue: abandoned
+            .any(|it| it.at_ms < unmasked_until_ms && is_open(&it.exporter)),
         has_persistent_queue: configs.running.exporters.persistent().next().is_some(),
         has_own_queues: configs.stores_queues_with_uid(),
         is_backed_up: !partition.backlogs_on_disk(uid, &configs).is_empty()

@@ -13,10 +13,10 @@ use partition::control::{
 use partition::ledger::{act, now_ms, put, table};
 use proto::store;
 
-use crate::controller::verbs::is_halted_in_rollback;
+use crate::documents::lookup::is_halted_in_rollback;
 
 /// A rollback returns the agents of at most this many superseded rollouts. Those of older ones are left behind.
-const REPLACED_MAX: usize = 32;
+pub(super) const REPLACED_MAX: usize = 32;
 
 /// Sets the epochs and rollback targets of a rollout that opens now. `open` is the rollout that it supersedes.
 pub(super) fn inherit(
@@ -31,6 +31,7 @@ pub(super) fn inherit(
     stored.failures_since = supersede::failures_since(opened, open.map(failures_since)).0;
     stored.replaced = open.map_or_else(Vec::new, |open| replaced(open, stored.from));
     let last = documents.rollouts.get(&family.rollout).map(|it| &*it.value);
+    let last = last.filter(|it| it.id != stored.beside);
     let target = last.and_then(|last| rollback_target(last, stored.to));
     stored.way_back = target.map_or(0, |it| it.0);
     let by_role = last.map(|last| role_rollback_targets(documents, last, revision));

@@ -1,0 +1,91 @@
+//! Decides under which names an agent is on the roster, and whether Muster knows its time or assumes it.
+
+use fleet::protection::Compliance;
+use partition::Partition;
+use proto::store::{Link, Standing};
+use state::inventory::Row;
+
+use super::{Tracked, Tracker};
+use crate::leaks::examiner::Examined;
+use crate::leaks::matches;
+use crate::leaks::recorder::roster::Listing;
+
+impl Tracked {
+    pub(super) fn standing(&self) -> Option<Standing> {
+        self.listed.first().map(|it| it.standing)
+    }
+}
+
+impl Tracker {
+    /// `opened_ms` is where the agent's undivided time began before this change.
+    pub(super) fn list(
+        &mut self,
+        partition: &Partition,
+        row: &Row,
+        examined: &Examined<'_>,
+        agent: &mut Tracked,
+        opened_ms: Option<u64>,
+    ) {
+        let is_unassigned_and_idle = agent.group.family.is_empty() && examined.verdict.is_none();
+        let is_in_scope = !matches!(
+            examined.compliance,
+            Compliance::NoCollector | Compliance::NotSelected
+        ) && !is_unassigned_and_idle;
+
+        if examined.compliance == Compliance::NotSelected {
+            return self.leave_scope(row, agent);
+        }
+
+        // An agent can come and go between two passes.
+        let is_new = agent.listed.is_empty();
+        let is_connected = row.link == Link::Connected;
+        if is_connected || is_new && opened_ms.is_some_and(|it| it < row.link_since_ms) {
+            let wanted = listings(row, agent, is_in_scope.then_some(Standing::Reported));
+            let since_ms = opened_ms.filter(|_| is_new).unwrap_or(self.now_ms);
+            self.roster.update(&mut agent.listed, wanted, since_ms);
+        }
+
+        if !is_connected {
+            let is_assumed = is_in_scope && row.may_run_unseen();
+            let at_ms = match agent.standing() {
+                Some(Standing::Assumed | Standing::LeftScope) => self.now_ms,
+                _ if is_assumed => row.heard_ms(partition.lost_after_ms()).max(self.first_ms),
+                _ => row.link_since_ms,
+            };
+            let wanted = listings(row, agent, is_assumed.then_some(Standing::Assumed));
+            self.roster.update(&mut agent.listed, wanted, at_ms);
+        }
+    }
+
+    /// An agent that was in scope stays listed, in the family that it had then.
+    fn leave_scope(&mut self, row: &Row, agent: &mut Tracked) {
+        let mut wanted = Vec::from_iter(agent.listed.iter().map(|it| Listing::clone(it)));
+        // A new leader knows that only from the entries that were left open.
+        if wanted.is_empty() && self.must_recall {
+            wanted.extend(
+                matches::listed_as(row)
+                    .iter()
+                    .filter_map(|name| self.roster.left_scope(name)),
+            );
+        }
+
+        wanted
+            .iter_mut()
+            .for_each(|it| it.standing = Standing::LeftScope);
+        self.roster.update(&mut agent.listed, wanted, self.now_ms);
+    }
+}
+
+/// Empty without a standing.
+fn listings(row: &Row, agent: &Tracked, standing: Option<Standing>) -> Vec<Listing> {
+    let Some(standing) = standing else {
+        return vec![];
+    };
+    let listing = |name: String| Listing {
+        name: name.into(),
+        family: agent.group.family.as_str().into(),
+        is_excepted: agent.group.is_excepted,
+        standing,
+    };
+    matches::listed_as(row).into_iter().map(listing).collect()
+}
