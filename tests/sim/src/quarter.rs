@@ -9,7 +9,7 @@ mod host;
 use openraft::async_runtime::AsyncRuntime;
 
 pub use self::company::{Company, MANIFESTS, OVERLAY, family};
-pub use self::host::Host;
+pub use self::host::{Host, Storage, TYPO};
 use crate::chance::Chance;
 use crate::runtime::SimRuntime;
 use crate::time::{skip_ms, wall_ms};
@@ -42,11 +42,21 @@ pub struct Plan {
 
 /// Runs a story on this thread, with families that are not masked yet. The clock begins at `from_ms`, if that is not in its past.
 pub fn run<T: Send>(seed: u64, from_ms: u64, story: impl AsyncFnOnce(&mut Company) -> T) -> T {
+    run_with(company::FAMILIES, seed, from_ms, story)
+}
+
+/// As [`run`], with up to that many families.
+pub fn run_with<T: Send>(
+    families: usize,
+    seed: u64,
+    from_ms: u64,
+    story: impl AsyncFnOnce(&mut Company) -> T,
+) -> T {
     let mut runtime = SimRuntime::with_seed(seed);
     crate::time::simulate(seed, 1_000);
     runtime.block_on(Box::pin(async {
         skip_ms(from_ms.saturating_sub(wall_ms()));
-        story(&mut Box::pin(Company::start()).await).await
+        story(&mut Box::pin(Company::start(families)).await).await
     }))
 }
 
@@ -136,7 +146,7 @@ async fn take_muster_down(company: &mut Company, pods: &[usize]) {
 }
 
 /// `snapshot` is the storage of host 1 from before masking.
-async fn plant(company: &mut Company, cause: &str, snapshot: &host::Storage) {
+async fn plant(company: &mut Company, cause: &str, snapshot: &Storage) {
     // A match is dated by the interval of its export.
     company.pass(5 * MINUTE_MS).await;
     company.pass(MINUTE_MS).await;

@@ -9,6 +9,7 @@ mod incidents;
 mod many_rollouts;
 mod quarter;
 mod scenarios;
+mod schedules;
 #[path = "../../../crates/fleet/tests/seeds.rs"]
 mod seeds;
 mod standalone;

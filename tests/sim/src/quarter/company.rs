@@ -40,11 +40,12 @@ pub struct Company {
     pub partitions: Vec<Arc<Partition>>,
     /// It begins with one for each family.
     pub hosts: Vec<Host>,
+    families: usize,
     recording: CancellationToken,
 }
 
 impl Company {
-    pub(super) async fn start() -> Self {
+    pub(super) async fn start(families: usize) -> Self {
         let control = Control::default();
         let layout = Arc::new(Layout::default());
         let partitions = Vec::from_iter(
@@ -63,18 +64,19 @@ impl Company {
             drop(spawn(task));
         }
 
-        let hosts = (0..FAMILIES).map(|it| Host::new(it, false)).collect();
+        let hosts = (0..families).map(|it| Host::new(it, false)).collect();
         let mut company = Company {
             cx,
             partitions,
             hosts,
+            families,
             recording: CancellationToken::new(),
         };
         company.start_recording().await;
-        company.settle(&Vec::from_iter(0..FAMILIES)).await;
+        company.settle(&Vec::from_iter(0..families)).await;
 
         company.apply(MANIFESTS).await;
-        for number in 0..FAMILIES {
+        for number in 0..families {
             company
                 .apply(&family(number, "endpoint: 'https://logs.example.com'"))
                 .await;
@@ -85,9 +87,11 @@ impl Company {
     }
 
     pub async fn apply(&self, yaml: &str) {
-        Box::pin(operator::apply(&self.cx, yaml.to_owned(), None, ""))
-            .await
-            .expect("it is valid");
+        self.try_apply(yaml).await.expect("it is valid");
+    }
+
+    pub async fn try_apply(&self, yaml: &str) -> control::ops::Result<()> {
+        Box::pin(operator::apply(&self.cx, yaml.to_owned(), None, "")).await
     }
 
     pub async fn start_rollout(&self, name: &str) {
@@ -123,8 +127,13 @@ impl Company {
 
     /// The first hosts check in and export.
     pub async fn step(&mut self) {
-        self.settle(&Vec::from_iter(0..FAMILIES)).await;
-        self.export(&self.hosts[..FAMILIES]);
+        self.step_first(self.families).await;
+    }
+
+    /// Takes two seconds.
+    pub async fn step_first(&mut self, hosts: usize) {
+        self.settle(&Vec::from_iter(0..hosts)).await;
+        self.export(&self.hosts[..hosts]);
     }
 
     pub(super) async fn reject_a_revision(&mut self, day: u64) {

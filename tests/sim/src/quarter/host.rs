@@ -14,7 +14,7 @@ use super::company::{FAMILIES, GATEWAY};
 use crate::time::wall_ms;
 
 /// A collector cannot load a config that has this.
-pub(super) const TYPO: &str = "endpiont";
+pub const TYPO: &str = "endpiont";
 
 const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64
     | AgentCapabilities::AcceptsRemoteConfig as u64
@@ -36,8 +36,12 @@ pub struct Host {
     pub clock_error_ms: i64,
     /// The records with a match that its collector has exported.
     pub matched: u64,
+    /// Of `app-N`. It is read when the host describes itself.
+    pub family: usize,
+    /// What a build of the native engine adds to the effective config.
+    pub matchers: Option<i64>,
+    pub is_pod: bool,
     number: usize,
-    is_pod: bool,
     local: Map,
     /// Of its collector. The config is empty while it has nothing to run.
     effective: String,
@@ -57,6 +61,11 @@ impl Host {
             is_reachable: true,
             clock_error_ms: 0,
             matched: 0,
+            // The first host has a family to itself, which rejects a revision every day.
+            family: number
+                .checked_sub(1)
+                .map_or(0, |it| 1 + it % (FAMILIES - 1)),
+            matchers: None,
             number,
             is_pod,
             local: Map::new(),
@@ -84,7 +93,20 @@ impl Host {
 
     /// Starts its collector again.
     pub fn restart(&mut self) {
-        let merged = over(self.local.clone(), &self.storage.remote);
+        let mut merged = over(self.local.clone(), &self.storage.remote);
+        if let (Some(version), Some(Value::Map(processors))) =
+            (self.matchers, merged.get_mut("processors"))
+        {
+            for (_, settings) in processors
+                .iter_mut()
+                .filter(|it| it.0.starts_with("sensitive_data/"))
+            {
+                if let Value::Map(settings) = settings {
+                    settings.insert("matcher_version".to_owned(), Value::Int(version));
+                }
+            }
+        }
+
         let connectors = merged.get("connectors").and_then(Value::as_map);
         let mut ids = connectors.into_iter().flat_map(Map::keys);
         self.counter = ids
@@ -97,6 +119,15 @@ impl Host {
         self.started_ms = self.clock_ms();
         self.matched = 0;
         self.has_news = true;
+    }
+
+    /// The config that its collector runs. Empty if it has none, or could not load it.
+    pub fn running(&self) -> &str {
+        if self.is_healthy() {
+            &self.effective
+        } else {
+            ""
+        }
     }
 
     fn clock_ms(&self) -> u64 {
@@ -203,11 +234,7 @@ impl Host {
     }
 
     fn description(&self) -> AgentDescription {
-        // The first host has a family to itself, which rejects a revision every day.
-        let family = match self.number {
-            0 => 0,
-            number => 1 + (number - 1) % (FAMILIES - 1),
-        };
+        let family = self.family;
         let mut attributes = vec![
             ("service.name", "otelcol".to_owned()),
             ("app", format!("app-{family}")),

@@ -1,0 +1,253 @@
+//! Statements that were once wrong, each with the right one.
+
+use control::ops;
+use proto::store::RolloutState;
+use sim::quarter::MANIFESTS;
+use sim::time::wall_ms;
+
+use super::judge::{self, statement};
+use super::operations::{happen, pin};
+use super::world::{Link, World, run};
+
+/// Returns a time at which a period can begin.
+async fn masked(world: &mut World<'_>) -> u64 {
+    world.mask("[email]").await.unwrap();
+    world.pass(70).await;
+    wall_ms()
+}
+
+/// Each as `Exposed pinned: host-1`, with `…` if it goes on.
+fn incidents(world: &World<'_>, since_ms: u64) -> Vec<String> {
+    let all = world.company.leaks(since_ms).verdict.incidents.into_iter();
+    Vec::from_iter(all.map(|it| {
+        // A pod's name is its uid.
+        let names = it.agents.iter().map(|it| {
+            if it.name.starts_with("host-") {
+                &*it.name
+            } else {
+                "a pod"
+            }
+        });
+        let more = if it.ongoing { " …" } else { "" };
+        format!(
+            "{:?} {}: {}{more}",
+            it.protection(),
+            it.cause,
+            Vec::from_iter(names).join(" ")
+        )
+    }))
+}
+
+fn headline(world: &World<'_>) -> String {
+    world.company.leaks(0).verdict.headline
+}
+
+#[test]
+fn a_workload_that_vanishes_is_unknown_from_its_goodbye_until_it_returns() {
+    run(1, async |world| {
+        let since_ms = masked(world).await;
+        happen(world, "roll a chart back", 1).await;
+        let left_ms = wall_ms();
+        world.pass(44).await;
+        assert_eq!(
+            headline(world),
+            "Unknown: all pods of prod/otel/agent-1 have left, and none has replaced them"
+        );
+        assert_eq!(incidents(world, since_ms), ["Unknown vanished: a pod …"]);
+        assert!(world.company.leaks(since_ms).verdict.incidents[0].from_ms <= left_ms + 4_000);
+
+        happen(world, "restart Muster", 0).await;
+        world.pass(20).await;
+        happen(world, "replace a pod", 1).await;
+        world.pass(20).await;
+        assert_eq!(incidents(world, since_ms), ["Unknown vanished: a pod"]);
+        judge::period(world, since_ms..wall_ms() - 10_000, false).unwrap();
+
+        let returned_ms = wall_ms();
+        world.pass(20).await;
+        assert_eq!(incidents(world, returned_ms), [""; 0]);
+    });
+}
+
+#[test]
+fn a_drained_node_changes_no_verdict_and_a_retired_family_ends_the_unknown_time() {
+    run(2, async |world| {
+        let since_ms = masked(world).await;
+        world.company.stop(7).await;
+        world.links[7] = Link::Off;
+        world.pass(60).await;
+        assert_eq!(incidents(world, since_ms), [""; 0]);
+
+        world.company.stop(10).await;
+        world.links[10] = Link::Off;
+        world.pass(44).await;
+        assert_eq!(incidents(world, since_ms), ["Unknown vanished: a pod …"]);
+
+        ops::deletion::deactivate(&world.company.cx, "app-1", "retired", "", "operator")
+            .await
+            .unwrap();
+        world.pass(20).await;
+        assert!(!incidents(world, since_ms).contains(&"Unknown vanished: a pod …".to_owned()));
+    });
+}
+
+#[test]
+fn the_time_of_a_silent_host_is_stated_as_assumed() {
+    run(3, async |world| {
+        let since_ms = masked(world).await;
+        happen(world, "cut a link", 1).await;
+        happen(world, "add a local pipeline", 1).await;
+        world.pass(200).await;
+        assert!(
+            headline(world).ends_with("; masking is assumed on 1 silent collector"),
+            "{}",
+            headline(world)
+        );
+
+        happen(world, "empty the local file", 1).await;
+        happen(world, "mend a link", 1).await;
+        world.pass(30).await;
+        judge::period(world, since_ms..wall_ms() - 10_000, true).unwrap();
+
+        let statement = statement(world, since_ms..wall_ms());
+        let host = statement.audit.as_ref().unwrap().find("host-1")[0];
+        assert_eq!(
+            (host.assumed.len(), &*host.result()),
+            (1, "no incident while it reported")
+        );
+        assert!(
+            statement
+                .answers()
+                .iter()
+                .any(|it| it.0 == "Assumed" && it.1.starts_with("host-1, while"))
+        );
+    });
+}
+
+#[test]
+fn a_host_that_leaves_the_scope_is_named() {
+    run(4, async |world| {
+        masked(world).await;
+        world
+            .company
+            .apply(&MANIFESTS.replace("spec: {sensitive", "spec: {exclude: [app-1], sensitive"))
+            .await;
+        world.start("overlay/pii", "sim").await.unwrap();
+        world
+            .finish("overlay/pii", RolloutState::Completed)
+            .await
+            .unwrap();
+        happen(world, "restart Muster", 0).await;
+        world.pass(20).await;
+
+        let answers = statement(world, wall_ms() - 10_000..wall_ms()).answers();
+        let left = answers.iter().find(|it| it.0 == "Left the scope").unwrap();
+        assert_eq!(
+            left.1,
+            "host-1, host-4, prod/node-10, prod/node-7, prod/otel/agent-1"
+        );
+    });
+}
+
+#[test]
+fn an_exported_log_and_older_matchers_are_exposed() {
+    run(5, async |world| {
+        let since_ms = masked(world).await;
+        happen(world, "export the log", 1).await;
+        for (host, version) in [(2, 4), (3, 5)] {
+            world.company.hosts[host].matchers = Some(version);
+            world.company.hosts[host].restart();
+        }
+        world.pass(20).await;
+
+        let mut found = incidents(world, since_ms);
+        found.sort();
+        assert_eq!(
+            found,
+            [
+                "Exposed exported log: host-1 …",
+                "Exposed older version: host-2 …"
+            ]
+        );
+    });
+}
+
+#[test]
+fn a_dead_pod_that_a_new_pattern_waited_for_is_not_exposed() {
+    run(6, async |world| {
+        let since_ms = masked(world).await;
+        world.company.hosts[7].is_reachable = false;
+        let dead = std::mem::replace(&mut world.company.hosts[7], super::world::new_host(7));
+        world.company.hosts.push(dead);
+        world.pass(2).await;
+
+        world.start_masking("[email, card]").await.unwrap();
+        world.pass(90).await;
+        world.company.lose(12).await;
+        world
+            .finish("overlay/pii", RolloutState::Completed)
+            .await
+            .unwrap();
+        world.pass(30).await;
+        assert!(
+            incidents(world, since_ms)
+                .iter()
+                .all(|it| !it.starts_with("Exposed")),
+            "{:?}",
+            incidents(world, since_ms)
+        );
+    });
+}
+
+#[test]
+fn a_pinned_agent_is_not_certified_for_an_add_on() {
+    run(7, async |world| {
+        pin(world, 1, 1).await.unwrap();
+        let manifest = sim::quarter::family(1, "endpoint: 'https://logs.example.com'")
+            + "      addons:\n        - {name: extra, selector: app = app-1, config: '{receivers: {nop: {}}, service: {pipelines: {logs/extra: {receivers: [nop], exporters: [otlphttp]}}}}'}\n";
+        world.company.apply(&manifest).await;
+        let id = world.start("app-1", "sim").await.unwrap().id;
+        world
+            .finish("app-1", RolloutState::Completed)
+            .await
+            .unwrap();
+
+        let view = world.company.cx.control_ledger.view().unwrap();
+        let lines = control::certificate::read_lines(&view, &id, 0)
+            .unwrap()
+            .unwrap();
+        let line = lines.lines().find(|it| it.contains("host-1\"")).unwrap();
+        assert!(
+            line.contains(r#""kind":"exception""#) && line.contains(r#""status":"pinned""#),
+            "{line}"
+        );
+        assert!(
+            world.rollout("app-1").cause.starts_with("3 of 4"),
+            "{}",
+            world.rollout("app-1").cause
+        );
+    });
+}
+
+#[test]
+fn the_time_before_masking_does_not_add_to_an_exposure_with_the_same_cause() {
+    run(8, async |world| {
+        let since_ms = wall_ms();
+        masked(world).await;
+        pin(world, 1, 1).await.unwrap();
+        world.pass(30).await;
+
+        let causes = statement(world, since_ms..wall_ms()).causes;
+        let exposed = Vec::from_iter(causes.iter().filter(|it| it.protection == "exposed"));
+        assert!(
+            matches!(exposed[..], [it] if (20..=32).contains(&it.agent_seconds)),
+            "{causes:?}"
+        );
+        assert!(
+            causes
+                .iter()
+                .any(|it| it.cause == "no overlay" && it.protection == "exempt"),
+            "{causes:?}"
+        );
+    });
+}

@@ -1,0 +1,96 @@
+//! Random schedules of operators' commands and of what happens to hosts, judged by what each collector really ran.
+//!
+//! A failure prints its seed and its schedule. `MUSTER_SIM_SEED=n` repeats one.
+
+mod emergency;
+mod findings;
+mod judge;
+mod operations;
+mod world;
+
+use std::collections::BTreeSet;
+
+use prost::Message;
+use sim::chance::Chance;
+use sim::time::wall_ms;
+
+use self::operations::{Effect, NOT_GENERATED, OPERATIONS, WITHOUT_EFFECT};
+use self::world::{World, run};
+use crate::seeds::{number, seeds};
+
+/// What teams do before the first masking.
+const BEFORE: [&str; 6] = [
+    "release",
+    "hold a release",
+    "hold a release",
+    "promote",
+    "pause",
+    "halt",
+];
+
+#[test]
+fn the_rules_hold_for_every_statement_whatever_operators_and_hosts_do() {
+    let chosen = number("MUSTER_SIM_SEED").map(|it| vec![it]);
+    let mut failures = Vec::new();
+    for seed in chosen.unwrap_or_else(|| seeds(8).collect()) {
+        let played = run(seed, async |world| {
+            let result = Box::pin(play(world, seed)).await;
+            result.map_err(|why| format!("{}\nMUSTER_SIM_SEED={seed}: {why}", world.log.join("\n")))
+        });
+        failures.extend(played.err());
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+/// Every second schedule has only operations after which each config still masks.
+async fn play(world: &mut World<'_>, seed: u64) -> Result<(), String> {
+    let mut chance = Chance::new(seed);
+    for _ in 0..chance.below(4) {
+        operations::perform(world, chance.pick(&BEFORE), &mut chance).await;
+        world.pass(chance.pick(&[2, 6, 12])).await;
+    }
+    world.mask("[email]").await?;
+    world.pass(70).await;
+
+    let (since_ms, is_harmless) = (wall_ms(), seed.is_multiple_of(2));
+    let allowed = OPERATIONS
+        .iter()
+        .filter(|it| !is_harmless || it.effect == Effect::Harmless);
+    let allowed = Vec::from_iter(allowed.map(|it| it.name));
+    for _ in 0..16 {
+        operations::perform(world, chance.pick(&allowed), &mut chance).await;
+        world.pass(chance.pick(&[2, 2, 6, 12, 40])).await;
+    }
+    let until_ms = wall_ms();
+    world.pass(150).await;
+
+    judge::rollouts(world)?;
+    judge::period(world, since_ms..until_ms, is_harmless)
+}
+
+#[test]
+fn each_call_of_the_api_is_generated_or_known_not_to_be() {
+    let files = prost_types::FileDescriptorSet::decode(proto::DESCRIPTORS)
+        .unwrap()
+        .file;
+    let services = files
+        .iter()
+        .filter(|it| it.package() == "muster.v1")
+        .flat_map(|it| &it.service);
+    let reads = |name: &&str| {
+        ["Get", "List", "Watch", "Export", "Diff", "Render"]
+            .iter()
+            .any(|it| name.starts_with(it))
+    };
+    let calls = services.flat_map(|it| &it.method).map(|it| it.name());
+
+    let generated = OPERATIONS.iter().flat_map(|it| it.calls.split_whitespace());
+    let others = WITHOUT_EFFECT
+        .split_whitespace()
+        .chain(NOT_GENERATED.split_whitespace());
+    assert_eq!(
+        BTreeSet::from_iter(calls.filter(|it| !reads(it))),
+        generated.chain(others).collect(),
+        "a call that can change what an agent runs needs an entry in OPERATIONS"
+    );
+}
