@@ -26,6 +26,8 @@ const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64
 #[derive(Clone, Default)]
 pub struct Storage {
     remote: Map,
+    /// Its last offer had no file. A Supervisor then starts no collector, even with a local config.
+    is_stopped: bool,
     status: RemoteConfigStatus,
 }
 
@@ -111,7 +113,7 @@ impl Host {
         let mut ids = connectors.into_iter().flat_map(Map::keys);
         self.counter = ids
             .find_map(|id| u32::from_str_radix(id.strip_prefix("forward/muster.count.")?, 16).ok());
-        self.effective = match merged.is_empty() {
+        self.effective = match merged.is_empty() || self.storage.is_stopped {
             true => String::new(),
             false => proto::yaml::to_yaml(&Value::Map(merged)).replace("$$", "$"),
         };
@@ -216,6 +218,7 @@ impl Host {
     fn apply(&mut self, offer: AgentRemoteConfig) {
         let files = offer.config.unwrap_or_default().config_map;
         let names = order(files.keys().map(String::as_str)).into_iter();
+        self.storage.is_stopped = files.is_empty();
         self.storage.remote = names.fold(Map::new(), |all, name| {
             over(all, &parse(&String::from_utf8_lossy(&files[name].body)))
         });

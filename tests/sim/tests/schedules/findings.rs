@@ -70,6 +70,30 @@ fn a_workload_that_vanishes_is_unknown_from_its_goodbye_until_it_returns() {
 }
 
 #[test]
+fn the_exposure_of_a_workload_that_vanishes_ends_with_its_goodbye() {
+    run(1, async |world| {
+        let since_ms = masked(world).await;
+        for pod in [7, 10] {
+            happen(world, "export the log", pod).await;
+        }
+        world.pass(10).await;
+        happen(world, "roll a chart back", 1).await;
+        let left_ms = wall_ms();
+        world.pass(50).await;
+
+        let all = world.company.leaks(since_ms).verdict.incidents;
+        assert_eq!(
+            Vec::from_iter(all.iter().map(|it| &*it.cause)),
+            ["exported log", "vanished"]
+        );
+        assert!(
+            all[0].to_ms.max(all[1].from_ms) <= left_ms + 4_000,
+            "{all:#?}"
+        );
+    });
+}
+
+#[test]
 fn a_drained_node_changes_no_verdict_and_a_retired_family_ends_the_unknown_time() {
     run(2, async |world| {
         let since_ms = masked(world).await;

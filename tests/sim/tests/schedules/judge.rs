@@ -157,8 +157,24 @@ fn is_accounted_for(
             || moment.link == Link::Unmanaged && host % FAMILIES == moment.host % FAMILIES;
         concerns_it && (time.contains(&at_ms) || moment.link != Link::Up)
     });
+    let ended_out_of_scope = entries.iter().any(|entry| {
+        let last = entry.left_scope.last();
+        last.is_some_and(|last| {
+            entry.times.iter().all(|it| it[0] < last[0]) && last[0] <= timestamp(at_ms)
+        })
+    });
+    // A new pod of an excluded family was never in scope, so only its family is named.
+    let is_listed = entries
+        .iter()
+        .flat_map(|it| &it.times)
+        .any(|it| contains(it, at_ms, 0));
+    let is_not_selected =
+        moment.host >= FIRST_POD && !is_listed && was_done(world, "exclude a family", moment.host);
+
     is_stated_apart
+        || is_not_selected
         || was_declared_gone
+        || moment.link == Link::Unmanaged && ended_out_of_scope
         || moment.link == Link::Unmanaged && is_undetectable(world, moment)
 }
 
@@ -179,10 +195,18 @@ fn is_undetectable(world: &World<'_>, moment: &Moment) -> bool {
         .zip(after)
         .is_some_and(|(before, after)| after - before <= RESTART_MS);
     is_short
-        || world
-            .log
+        || ["deactivate", "delete"]
             .iter()
-            .any(|it| it.contains(" deactivate ") && !it.contains("refused"))
+            .any(|it| was_done(world, it, moment.host))
+}
+
+/// Whether an operation has succeeded for this host's family. A refusal follows the family's name in the log.
+fn was_done(world: &World<'_>, operation: &str, host: usize) -> bool {
+    let (operation, family) = (format!(" {operation} "), format!("{})", app(host)));
+    world
+        .log
+        .iter()
+        .any(|it| it.contains(&operation) && it.ends_with(&family))
 }
 
 fn contains([from, to]: &[String; 2], at_ms: u64, slack_ms: u64) -> bool {

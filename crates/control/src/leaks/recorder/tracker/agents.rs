@@ -202,7 +202,7 @@ impl Tracker {
         // A collector reports its config before it is healthy, and its start only then.
         let reported_ms = ran.map(|it| it.started_ms);
         let started_ms = earliest(offered_ms.saturating_sub(GOODBYE_MS), reported_ms);
-        self.set(row.uid, agent, verdict, Some(started_ms));
+        self.set(row.uid, agent, verdict, Some(started_ms), self.now_ms);
         Some(offered_ms)
     }
 
@@ -235,12 +235,13 @@ impl Tracker {
             return;
         }
 
-        self.set(
-            row.uid,
-            agent,
-            examined.verdict,
-            has_changed.then_some(started_ms),
-        );
+        // The verdict on a pod's last config ends with its goodbye, however much later the workload is missed.
+        let at_ms = match examined.has_vanished() {
+            true => row.link_since_ms,
+            false => self.now_ms,
+        };
+        let started_ms = has_changed.then_some(started_ms);
+        self.set(row.uid, agent, examined.verdict, started_ms, at_ms);
 
         let lacking = examined.compliance.gap();
         agent.cause = lacking.map(|it| it.0);
@@ -254,9 +255,10 @@ impl Tracker {
         agent: &mut Tracked,
         verdict: Option<AgentVerdict>,
         started_ms: Option<u64>,
+        at_ms: u64,
     ) {
         let has_changed = agent.watch.is_decided() && agent.watch.verdict() != verdict;
-        let ended = agent.watch.set(verdict, started_ms, self.now_ms);
+        let ended = agent.watch.set(verdict, started_ms, at_ms);
 
         // Stored rows are never changed, so time that loses its verdict is subtracted by another row.
         let reopened_ms = ended.map(|it| it.from_ms).or(agent.watch.open_since_ms());
