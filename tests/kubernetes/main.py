@@ -26,6 +26,7 @@ import test_rendering
 import test_routes
 import test_state
 import test_systemd
+import test_verdict
 from pods import Pods
 from world import World
 
@@ -43,7 +44,7 @@ SUITES = {
         test_rendering,
     ),
     "outages": (test_state, test_connect),
-    "defaults": (test_defaults,),
+    "defaults": (test_defaults, test_verdict),
 }
 # The exit code if the suite has no test of the given names.
 NO_MATCH = 3

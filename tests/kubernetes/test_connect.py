@@ -20,9 +20,9 @@ COMMANDS_MAX = 6
 class Company:
     """Has installed Muster, and runs releases of upstream's chart in a namespace of their own."""
 
-    def __init__(self, world: World, name: str) -> None:
+    def __init__(self, world: World, name: str, values: Json | None = None) -> None:
         self.muster = Namespace(world, f"{name}-muster")
-        self.muster.install("muster", {}, "--wait")
+        self.muster.install("muster", values or {}, "--wait")
         self.admin = self.muster.admin()
         self.endpoint = f"wss://muster.{self.muster.name}.svc:4320/v1/opamp"
         self.namespace = Namespace(world, name, "privileged")

@@ -93,7 +93,11 @@ def edit_and_undo(fleet: Fleet, timeout: str) -> None:
     fleet.edit(timeout)
     admin.run("apply", "-f", fleet.manifest)
     admin.run("rollout", "start", fleet.family, "--yes")
-    eventually("the edit", lambda: fleet.revisions() - before, 240)
+    try:
+        eventually("the edit", lambda: fleet.revisions() - before, 240)
+    except AssertionError as error:
+        error.add_note(admin.attempt("rollout", "get", fleet.family).stdout)
+        raise
 
     time.sleep(10)
     admin.run("rollout", "undo", fleet.family, "--yes")
