@@ -70,7 +70,7 @@ def test_a_release_that_loses_muster_turns_the_verdict_and_one_that_shrinks_does
     select(company, node)
     scale(4)
     assert any(it.node == node for it in company.pods("otel"))
-    run("kubectl", "drain", node, "--ignore-daemonsets", "--timeout=3m")
+    run("kubectl", "drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=3m")
     scale(1)
     time.sleep(QUIET_SECONDS)
     assert not webhook.vanished("incident.started"), webhook.events
@@ -87,7 +87,7 @@ def test_a_release_that_loses_muster_turns_the_verdict_and_one_that_shrinks_does
         verdict = admin.attempt("leaks")
         assert verdict.returncode == 10 and verdict.stdout.startswith("Unknown: all pods of "), verdict.stdout
 
-    assert_noticed("helm rollback", lambda: run(*helm, "rollback", "otel", "1", "--wait"))
+    assert_noticed("helm rollback", lambda: run(*helm, "rollback", "otel", "1", "--wait", "--force-conflicts"))
     run(*helm, "rollback", "otel", "2", "--wait")
     eventually("the end of the incident", lambda: webhook.vanished("incident.ended"), 180)
     assert_noticed("helm upgrade", lambda: run(*helm, "upgrade", "otel", CHART, "-f", values, "--wait"))
