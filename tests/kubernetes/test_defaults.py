@@ -93,19 +93,17 @@ def edit_and_undo(fleet: Fleet, timeout: str) -> None:
     fleet.edit(timeout)
     admin.run("apply", "-f", fleet.manifest)
     admin.run("rollout", "start", fleet.family, "--yes")
-    try:
-        eventually("the edit", lambda: fleet.revisions() - before, 240)
-    except AssertionError as error:
-        error.add_note(admin.attempt("rollout", "get", fleet.family).stdout)
-        raise
 
+    def is_rolled_back() -> bool:
+        return bool(admin.json("rollout", "get", fleet.family)["rollout_state"] == "ROLLOUT_STATE_ROLLED_BACK")
+
+    # While the backend is down, the gate finds a role's only collector stuck, and may roll it back before it converges.
+    eventually("the edit", lambda: fleet.revisions() - before or is_rolled_back(), 240)
     time.sleep(10)
+    said = admin.run("rollout", "get", fleet.family)
+    assert "rolled back" not in said or "Data is stuck" in said, said
     admin.run("rollout", "undo", fleet.family, "--yes")
-    eventually(
-        "the undo",
-        lambda: admin.json("rollout", "get", fleet.family)["rollout_state"] == "ROLLOUT_STATE_ROLLED_BACK",
-        240,
-    )
+    eventually("the undo", is_rolled_back, 240)
     eventually("the earlier revision", lambda: fleet.revisions() == before, 240)
 
 
