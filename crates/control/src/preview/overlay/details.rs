@@ -8,7 +8,8 @@ use partition::control::Documents;
 use proto::api::{FamilyPreview, PreviewResponse};
 use proto::store::Revision;
 
-use super::{fit, merged};
+use super::family::merged;
+use super::fit;
 use crate::context::Context;
 use crate::preview::{Error, backlog, restarts};
 use crate::survey::Reach;
