@@ -2,6 +2,7 @@
 //!
 //! A rollout is started against a preview, and is refused if the fleet has changed too much since.
 
+mod abandoned;
 mod addons;
 pub(crate) mod approvals;
 mod assignment;
@@ -189,6 +190,8 @@ fn compute(
     inputs.compare_configs(&mut shown)?;
     let backlogs = backlog::of_members(cx, candidates, &shown.restart_risks, &plan, request.back);
     shown.findings.extend(backlogs);
+    let reopened = abandoned::reopened_queues(cx, &inputs.documents, revision, candidates);
+    shown.findings.extend(reopened);
 
     inputs.describe_upgrades(&mut shown);
     shown.returns = inputs.returns();

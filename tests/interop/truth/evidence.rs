@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
-use super::backend::Fault;
-use super::configs::{OVERLAY, Shape};
+use super::backend::{Backend, Fault};
+use super::configs::{Addresses, FAMILY, OVERLAY, Shape};
 use super::ledger::Time;
 use super::link::Link;
 use super::operator;
@@ -370,6 +370,58 @@ fn short_a_backlog_from_before_masking_is_not_verified_until_it_has_left() {
     run.world.site.cli.ok(&["leaks", "--since=3s"]);
     run.until_shown("unknown-backlog-");
     run.duties = vec![(Time::ZERO, Some(Due::NotProtected))];
+    run.check();
+}
+
+#[test]
+fn a_queue_from_before_masking_is_not_protected_when_it_is_opened_again() {
+    let mut run = Run::start(true, true);
+    let world = &run.world;
+    let spare = Backend::start(
+        "vendor",
+        vec![FAMILY.into()],
+        &world.runtime,
+        world.ledger.clone(),
+    );
+    let first = run.shape.family(world.addresses, 2, None);
+    let to_spare = Addresses {
+        backend: spare.address,
+        ..world.addresses
+    };
+    let second = run
+        .shape
+        .family(to_spare, 2, None)
+        .to_string()
+        .replace(r#"\"otlp_http\""#, r#"\"otlp_http/spare\""#);
+    let deliver = |manifest: &Value| {
+        operator::apply(&world.site, manifest);
+        let preview = world.site.cli.json(&["preview", FAMILY]).to_string();
+        let warns = preview.contains("opens a disk queue of exporter otlp_http again, on 1 agent");
+        assert_eq!(warns, *manifest == first, "{preview}");
+        world.site.cli.ok(&[
+            "rollout",
+            "start",
+            FAMILY,
+            "--plan=urgent",
+            "--yes",
+            "--wait",
+        ]);
+    };
+
+    world.backend.set(Some(Fault::Unavailable));
+    sleep(Duration::from_secs(12));
+    deliver(&serde_json::from_str(&second).unwrap());
+    world.backend.set(None);
+    run.roll_out(&run.shape.overlay(1));
+    run.until_quiet();
+
+    let before = run.exposures().len();
+    let reopened = world.ledger.now();
+    deliver(&first);
+    run.until_quiet();
+    assert!(run.exposures().len() > before);
+    run.until_shown("unknown-backlog-");
+    run.duties.push((reopened, Some(Due::NotProtected)));
     run.check();
 }
 

@@ -39,7 +39,7 @@ pub struct World {
     pub ledger: Arc<Ledger>,
     changes: Vec<Change>,
     replacements: Vec<Replacement>,
-    runtime: Runtime,
+    pub runtime: Runtime,
 }
 
 /// Runs the steps, and fails unless the checker agrees with Muster.
