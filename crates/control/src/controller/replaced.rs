@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 use super::pacing::{CONCURRENCY, PAUSE_FACTOR};
 use crate::context::Context;
 use crate::leaks;
-use crate::leaks::lost_agents::{LostAgent, LostAgents, read};
-use crate::leaks::workloads::{self, Pod};
+use crate::leaks::lost_agents::{LostAgents, read};
+use crate::leaks::workloads::{self, Changes, Pod, PodsOf};
 
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -43,77 +43,74 @@ pub(crate) async fn mark_replaced(cx: &Context) {
         )
     })
     .await;
-    let mut replaced = found.unwrap_or_default();
-    replaced.retain(|it| it.is_replaced);
-
-    for batch in replaced.chunks(CONCURRENCY) {
-        let mut writes = Vec::new();
-        for lost in batch {
-            writes.push(mark(cx, lost));
-        }
-        futures::future::join_all(writes).await;
-    }
-}
-
-async fn mark(cx: &Context, lost: &LostAgent) {
-    let since_ms = lost.row.link_since_ms;
-    let change = |agent: &mut store::Agent| {
-        (agent.link_since_ms == since_ms).then(|| {
-            agent.replaced_since_ms = since_ms;
-            merge::transition(
-                now_ms(),
-                "replaced",
-                "",
-                "",
-                "a newer agent has its identity",
-            )
-        })
-    };
-    if let Err(error) = cx
-        .client(lost.partition)
-        .change(lost.row.uid, vec![], change)
-        .await
-    {
-        tracing::warn!(error = %chain(&error), "could not mark a lost agent as replaced; retrying");
-    }
+    let replaced = found.into_iter().flatten().filter(|it| it.is_replaced);
+    let pods = Vec::from_iter(replaced.map(|it| Pod {
+        partition: it.partition,
+        uid: it.row.uid,
+        left_ms: it.row.link_since_ms,
+    }));
+    mark(cx, &pods, Mark::Replaced("a newer agent has its identity")).await;
 }
 
 async fn mark_vanished(cx: &Context) {
     let shared = cx.clone();
     let changes = unblock(move || shared.partial(|| workloads::changes(&shared)).0).await;
-    for batch in changes.unwrap_or_default().chunks(CONCURRENCY) {
+    let Changes { vanished, replaced } = changes.unwrap_or_default();
+
+    mark(cx, &vanished, Mark::Vanished).await;
+    mark(
+        cx,
+        &replaced,
+        Mark::Replaced("its workload has a pod again"),
+    )
+    .await;
+}
+
+/// Ends the unknown time of pods that have left by now. One that leaves later may be replaced by an unmanaged pod, and one
+/// in a partition that does not respond stays unknown.
+pub(crate) async fn retire(cx: &Context, retired: PodsOf) {
+    let shared = cx.clone();
+    let pods = unblock(move || shared.partial(|| retired.read(&shared)).0).await;
+    let how = Mark::Replaced("an operator retired its workload");
+    mark(cx, &pods.unwrap_or_default(), how).await;
+}
+
+#[derive(Clone, Copy)]
+enum Mark {
+    Vanished,
+    /// With the reason for the agent's history.
+    Replaced(&'static str),
+}
+
+async fn mark(cx: &Context, pods: &[Pod], how: Mark) {
+    for batch in pods.chunks(CONCURRENCY) {
         let mut writes = Vec::new();
-        for (pod, has_vanished) in batch {
-            writes.push(set_vanished(cx, pod, *has_vanished));
+        for pod in batch {
+            writes.push(write(cx, pod, how));
         }
         futures::future::join_all(writes).await;
     }
 }
 
-async fn set_vanished(cx: &Context, pod: &Pod, has_vanished: bool) {
-    let (since_ms, event, detail) = match has_vanished {
-        true => (
-            pod.left_ms,
-            "vanished",
-            "it was the last pod of its workload",
-        ),
-        false => (
-            0,
-            "replaced",
-            "its workload has a pod again, or its family is no longer active",
-        ),
-    };
+/// Leaves an agent alone that has returned meanwhile.
+async fn write(cx: &Context, pod: &Pod, how: Mark) {
     let change = |agent: &mut store::Agent| {
         (agent.link_since_ms == pod.left_ms).then(|| {
-            agent.vanished_since_ms = since_ms;
+            let (since_ms, event, detail) = match how {
+                Mark::Vanished => (
+                    &mut agent.vanished_since_ms,
+                    "vanished",
+                    "all pods of its workload have left",
+                ),
+                Mark::Replaced(why) => (&mut agent.replaced_since_ms, "replaced", why),
+            };
+            *since_ms = pod.left_ms;
             merge::transition(now_ms(), event, "", "", detail)
         })
     };
-    if let Err(error) = cx
-        .client(pod.partition)
-        .change(pod.uid, vec![], change)
-        .await
-    {
-        tracing::warn!(error = %chain(&error), "could not mark a workload's last pod; retrying");
+
+    let partition = cx.client(pod.partition);
+    if let Err(error) = partition.change(pod.uid, vec![], change).await {
+        tracing::warn!(uid = %pod.uid, error = %chain(&error), "could not mark an absent agent as replaced or vanished");
     }
 }

@@ -155,14 +155,8 @@ impl<'a> Examiner<'a> {
             counter: found,
         };
 
-        let had_overlay = verdicts[PATTERNS].is_met()
-            || verdicts[SUFFICIENT].is_met()
-            || verdicts[WEAKER].is_met();
         let absent = match self.must_mask(agent) {
-            // A workload that had left before the overlay reached it is not the overlay's concern.
-            true if row.has_vanished() => {
-                had_overlay.then(|| Protection::Unknown.because(Gap::Vanished))
-            }
+            true if row.has_vanished() => Some(Protection::Unknown.because(Gap::Vanished)),
             true if row.may_run_unseen() => while_silent(agent, &examined),
             _ => None,
         };

@@ -7,62 +7,115 @@ use fleet::protection::workload::Departures;
 use itertools::Itertools;
 use partition::Partition;
 use partition::client::Query;
+use partition::control::Documents;
 use partition::ledger::now_ms;
 use proto::store::Link;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;
 
+use super::versions;
 use crate::context::Context;
-use crate::survey::scope::runs_no_collector;
+use crate::survey::scope::{accepted_versions, runs_no_collector};
 
 /// A workload that left longer ago is not found any more. One that was found stays marked.
 const RECENT_MS: u64 = 3_600_000;
 
-/// A pod that has left. The last one of a vanished workload is marked, and stands for it in the evidence.
+/// A pod that has left. Those with which a workload vanished are marked, and stand for it in the evidence.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Pod {
     pub partition: usize,
     pub uid: Uid,
     pub left_ms: u64,
-    /// Empty if it had none.
-    family: String,
+}
+
+impl Pod {
+    /// The reader of a reply fills in the partition.
+    fn of(row: &Row) -> Pod {
+        Pod {
+            partition: 0,
+            uid: row.uid,
+            left_ms: row.link_since_ms,
+        }
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
 struct Workload {
     departures: Departures,
-    /// The one that said goodbye last.
-    last: Option<Pod>,
+    /// Of the pod that said goodbye last. The family is empty if it had none.
+    partition: usize,
+    family: String,
     marked: Vec<Pod>,
 }
 
 impl Workload {
     fn add(&mut self, other: Workload) {
         if other.departures.goodbye_ms > self.departures.goodbye_ms {
-            self.last = other.last;
+            (self.partition, self.family) = (other.partition, other.family);
         }
         self.departures = self.departures.join(other.departures);
         self.marked.extend(other.marked);
     }
+
+    /// When the first overlay that masks its family began to roll out, unless the workload had left by then.
+    fn masked_since_ms(&self, documents: &Documents) -> Option<u64> {
+        let masks = |name: &&String| {
+            let accepted = accepted_versions(documents, name).into_iter();
+            let mut overlays = accepted.filter_map(|it| documents.overlay(name, it));
+            overlays.any(|it| it.masking().is_some() && documents.selects(&it, &self.family))
+        };
+
+        let rollouts = documents
+            .overlays
+            .keys()
+            .filter(masks)
+            .flat_map(|it| versions::rollouts(documents, it));
+        rollouts
+            .map(|it| it.started_ms)
+            .min()
+            .filter(|it| *it <= self.departures.goodbye_ms)
+    }
+
+    /// The pods that left with the change that removed it.
+    fn last_pods(&self, cx: &Context, documents: &Documents, name: String) -> Vec<Pod> {
+        let mut pods = PodsOf::Workload(name).read(cx);
+        let began_ms = self
+            .departures
+            .began_ms(pods.iter().map(|it| it.left_ms).collect());
+        let since_ms = began_ms.max(self.masked_since_ms(documents).unwrap_or(0));
+
+        pods.retain(|it| it.left_ms >= since_ms);
+        pods
+    }
 }
 
-/// The pods whose mark must change, each with whether it is to have one. Blocks like any read of the partitions.
-pub(crate) fn changes(cx: &Context) -> Vec<(Pod, bool)> {
+#[derive(Default)]
+pub(crate) struct Changes {
+    /// The last pods of workloads that have just vanished.
+    pub vanished: Vec<Pod>,
+    /// The marked pods whose workloads run again.
+    pub replaced: Vec<Pod>,
+}
+
+/// Blocks like any read of the partitions.
+pub(crate) fn changes(cx: &Context) -> Changes {
     let (mut all, mut unread) = (BTreeMap::<String, Workload>::new(), BTreeSet::new());
     for (at, reply) in cx.gather_each(&Departed).into_iter().enumerate() {
         unread.extend(reply.is_none().then_some(at));
         for (name, mut part) in reply.into_iter().flatten() {
-            part.last
-                .iter_mut()
-                .chain(&mut part.marked)
-                .for_each(|it| it.partition = at);
+            part.partition = at;
+            part.marked.iter_mut().for_each(|it| it.partition = at);
             all.entry(name).or_default().add(part);
         }
     }
-    all.retain(|_, it| !it.marked.is_empty() || it.departures.has_vanished(now_ms()));
+    let documents = cx.control.read().clone();
+    all.retain(|_, it| {
+        !it.marked.is_empty()
+            || it.departures.has_vanished(now_ms()) && it.masked_since_ms(&documents).is_some()
+    });
     if all.is_empty() {
-        return vec![];
+        return Changes::default();
     }
 
     let mut running = BTreeSet::new();
@@ -72,28 +125,72 @@ pub(crate) fn changes(cx: &Context) -> Vec<(Pod, bool)> {
         running.extend(reply.into_iter().flatten());
     }
 
-    let (layout, documents) = (cx.layout(), cx.control.read().clone());
-    let is_retired =
-        |pod: &Pod| !pod.family.is_empty() && documents.stable_revision(&pod.family).is_none();
     // The rest of the workload may be in a partition of its region that has not answered.
-    let is_certain = |pod: &Pod| {
-        let region = layout.region_of(pod.partition);
+    let layout = cx.layout();
+    let is_certain = |workload: &Workload| {
+        let region = layout.region_of(workload.partition);
         region.is_some_and(|it| unread.range(it.partitions.clone()).next().is_none())
     };
 
-    let mut changes = Vec::new();
-    for (name, Workload { last, marked, .. }) in all {
-        let is_running = running.contains(&name);
-        let new =
-            last.filter(|it| marked.is_empty() && !is_running && !is_retired(it) && is_certain(it));
-        let ended = marked.into_iter().filter(|it| is_running || is_retired(it));
-        changes.extend(
-            new.map(|it| (it, true))
-                .into_iter()
-                .chain(ended.map(|it| (it, false))),
-        );
+    let mut changes = Changes::default();
+    for (name, workload) in all {
+        if running.contains(&name) {
+            changes.replaced.extend(workload.marked);
+        } else if workload.marked.is_empty() && is_certain(&workload) {
+            changes
+                .vanished
+                .extend(workload.last_pods(cx, &documents, name));
+        }
     }
     changes
+}
+
+/// The pods that have said goodbye, and could still be missed.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum PodsOf {
+    Workload(String),
+    Family(String),
+}
+
+impl PodsOf {
+    /// Blocks like any read of the partitions.
+    pub fn read(&self, cx: &Context) -> Vec<Pod> {
+        let replies = cx.gather_each(self).into_iter().enumerate();
+        let pods = replies.flat_map(|(partition, reply)| {
+            let pods = reply.into_iter().flatten();
+            pods.map(move |it| Pod { partition, ..it })
+        });
+        pods.collect()
+    }
+}
+
+partition::client::register!(PodsOf, "departed_pods");
+
+impl Query for PodsOf {
+    type Reply = Vec<Pod>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let is_meant = |row: &&Row| {
+            lasting_workload(*row).is_some_and(|workload| match self {
+                PodsOf::Workload(name) => workload == *name,
+                PodsOf::Family(name) => row.owner().is_some_and(|it| it.0 == name),
+            })
+        };
+
+        let columns = partition.index().read();
+        let left = columns.agents().filter(can_be_missed(now_ms()));
+        let meant = left.filter(|it| it.has_said_goodbye()).filter(is_meant);
+        meant.map(Pod::of).collect()
+    }
+}
+
+fn can_be_missed(now_ms: u64) -> impl Fn(&&Row) -> bool {
+    move |row| {
+        row.link != Link::Connected
+            && (row.link_since_ms + RECENT_MS >= now_ms || row.has_vanished())
+            && !row.is_replaced()
+            && !runs_no_collector(row)
+    }
 }
 
 /// By name, the workloads of the pods that have left recently or are marked.
@@ -106,15 +203,8 @@ impl Query for Departed {
     type Reply = BTreeMap<String, Workload>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let since_ms = now_ms().saturating_sub(RECENT_MS);
-        let is_wanted = |row: &&Row| {
-            row.link != Link::Connected
-                && (row.link_since_ms >= since_ms || row.has_vanished())
-                && !runs_no_collector(row)
-        };
-
-        let mut all = Self::Reply::new();
-        for row in partition.index().read().agents().filter(is_wanted) {
+        let (mut all, columns) = (Self::Reply::new(), partition.index().read());
+        for row in columns.agents().filter(can_be_missed(now_ms())) {
             if let Some(name) = lasting_workload(row) {
                 all.entry(name)
                     .or_default()
@@ -126,22 +216,17 @@ impl Query for Departed {
 }
 
 fn departure(row: &Row, lost_after_ms: u64) -> Workload {
-    let pod = Pod {
-        partition: 0,
-        uid: row.uid,
-        left_ms: row.link_since_ms,
-        family: row.owner().map_or("", |it| it.0).to_owned(),
-    };
-    let heard_ms = row.heard_ms(lost_after_ms);
-    let said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
+    let (heard_ms, said_goodbye) = (row.heard_ms(lost_after_ms), row.has_said_goodbye());
 
     Workload {
         departures: Departures {
             goodbye_ms: if said_goodbye { heard_ms } else { 0 },
             silence_ms: if row.may_run_unseen() { heard_ms } else { 0 },
+            joined_ms: row.first_seen_ms,
         },
-        marked: Vec::from_iter(row.has_vanished().then(|| pod.clone())),
-        last: said_goodbye.then_some(pod),
+        marked: Vec::from_iter(row.has_vanished().then(|| Pod::of(row))),
+        partition: 0,
+        family: row.owner().map_or("", |it| it.0).to_owned(),
     }
 }
 

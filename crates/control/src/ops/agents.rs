@@ -88,8 +88,8 @@ pub async fn label(
             if !admin_moves_team {
                 guards.check_escape(&was, &is)?;
             }
-            guards.check_move(&was, &is)?;
-            words.extend(owner::waiting_change(&is, &cx.snapshot()));
+            let warning = guards.check_move(&was, &is)?;
+            words.extend(warning.or_else(|| owner::waiting_change(&is, &cx.snapshot())));
         }
         let same = agent.operator_labels == before;
         Ok((!same).then(|| Change {

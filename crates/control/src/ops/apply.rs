@@ -14,6 +14,7 @@ use proto::api::{ApplyRequest, Finding, FindingKind};
 use proto::store;
 
 use super::error::{Error, Result};
+use super::exemptions::removal_warning;
 use super::objects::{self, object_of};
 use super::outcome::{self, Findings, Outcome};
 use super::transaction::{Transaction, commit};
@@ -21,8 +22,10 @@ use super::unchecked::take_not_checked;
 use super::usage::{self, Usage};
 use super::{Caller, deletion, edits, expected, overlays, policies, releases, sources, validation};
 use crate::context::Context;
+use crate::controller::replaced::retire;
 use crate::documents::lookup;
 use crate::documents::refusals::{Conflict, ENTRY_BYTES_MAX, Invalid, Refused};
+use crate::leaks::workloads::PodsOf;
 use crate::revisions::checks;
 use crate::revisions::compose::{compose_spec, revision_of};
 
@@ -43,14 +46,26 @@ pub async fn apply<F: Future<Output = Findings>>(
     sources::check_applier(&cx.control.read(), &request.source, caller.name())?;
     let (manifests, findings) = check(cx, request, caller, lint).await?;
     let key = once("apply", "", &request.idempotency_key);
-    commit(cx, caller.name(), &key, |tx| {
+    let outcomes = commit(cx, caller.name(), &key, |tx| {
         let outcomes = decide(cx, tx, request, caller, (&manifests, &findings))?;
         if request.dry_run {
             tx.writes.clear();
         }
         Ok(outcomes)
     })
-    .await
+    .await?;
+
+    for pruned in outcomes
+        .iter()
+        .filter(|it| is_pruned_family(it) && !request.dry_run)
+    {
+        retire(cx, PodsOf::Family(pruned.name.clone())).await;
+    }
+    Ok(outcomes)
+}
+
+fn is_pruned_family(outcome: &Outcome) -> bool {
+    outcome.kind == "Family" && outcome.change == "pruned"
 }
 
 /// As [`apply`], but returns the writes, with the documents that they are based on. Anyone may do this for a source.
@@ -118,8 +133,13 @@ fn decide(
             .try_for_each(|it| super::check_removal(cx, tx.documents, it))?;
     }
     let usage = usage::count(cx, tx.documents, &to_prune)?;
-    let outcomes = stage(tx, request, manifests, findings, &usage)?;
+    let mut outcomes = stage(tx, request, manifests, findings, &usage)?;
     check_size(tx)?;
+
+    for pruned in outcomes.iter_mut().filter(|it| is_pruned_family(it)) {
+        let warning = removal_warning(cx, tx.documents, &pruned.name);
+        pruned.findings.extend(warning);
+    }
     Ok(outcomes)
 }
 
@@ -183,7 +203,9 @@ pub(super) fn stage(
                 let trials = slow_findings.get(&otelconfig::add::overlay::qualified(&spec.name));
                 let mut trials = trials.cloned().unwrap_or_default();
                 outcome.not_checked = take_not_checked(&mut trials);
-                overlays::stage(tx, request, (owner, spec), &mut outcome)
+                let before = objects::manifest_of(tx.documents, &object);
+                let changes = audited_changes(before.as_ref(), manifest, &[]);
+                overlays::stage(tx, request, (owner, spec), &changes, &mut outcome);
             }
             _ if change == Change::Keep => {}
             Manifest::Policy(policy) => {
@@ -491,11 +513,12 @@ fn new_revision(
 
 /// The weakened safeguards, then every changed setting, each after a semicolon. Empty for a new object.
 fn audited_changes(before: Option<&Manifest>, after: &Manifest, warnings: &[Finding]) -> String {
-    if before.is_none() {
-        return String::new();
-    }
+    let changes = match before {
+        None => return String::new(),
+        Some(before @ Manifest::Overlay { .. }) => manifest::overlay_changes(before, after),
+        Some(_) => manifest::changes(before, after),
+    };
     let warnings = warnings.iter().map(|it| format!("warning: {}", it.message));
-    let changes = manifest::changes(before, after);
     let mut parts = warnings.chain(changes.iter().map(change_text));
     let mut text = String::new();
     while let Some(part) = parts.next() {

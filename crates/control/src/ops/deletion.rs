@@ -10,13 +10,16 @@ use state::control::deletion as approvals;
 use state::control::operators::is_one_operator;
 
 use super::error::Result;
+use super::exemptions::removal_warning;
 use super::outcome::{self, Outcome, outcome};
 use super::transaction::{Transaction, commit, with_reason};
 use super::usage::{self, Usage};
 use super::{objects, pins, sources};
 use crate::context::Context;
+use crate::controller::replaced::retire;
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, NotFound, Refused};
+use crate::leaks::workloads::PodsOf;
 
 /// Deletes an object that no source owns and nothing uses. For a family, it returns once no agent can be offered its
 /// configs any more.
@@ -63,11 +66,14 @@ async fn remove(
         let removed = commit(cx, actor, key, |tx| {
             let mut usage = usage::count(cx, tx.documents, family.as_slice())?;
             let usage = usage.remove(&object.name).unwrap_or_default();
-            stage(tx, &usage).map(|()| usage.owned)
+            let warning = family.and_then(|it| removal_warning(cx, tx.documents, it));
+            stage(tx, &usage).map(|()| (usage.owned, Vec::from_iter(warning)))
         });
-        outcome.keep = removed.await?;
+        (outcome.keep, outcome.findings) = removed.await?;
     }
-    if family.is_some() {
+
+    if let Some(family) = family {
+        retire(cx, PodsOf::Family(family.to_owned())).await;
         cx.fence().await?;
     }
     Ok(vec![outcome])

@@ -5,11 +5,13 @@ use partition::control::Documents;
 use partition::control::overlays::exceptions;
 use partition::ledger::now_ms;
 use primitives::selector::Selector;
+use proto::api::{Finding, FindingKind};
 use proto::store;
 
 use crate::context::Context;
 use crate::documents::refusals::Denied;
 use crate::preview::Preview;
+use crate::revisions::checks;
 use crate::rollout::evidence::has_open_leak;
 use crate::survey::scope::accepted_versions;
 use crate::survey::starts;
@@ -89,6 +91,17 @@ pub(super) fn check_start(
 /// Refuses a team's deletion or deactivation of a family whose next agents would run unmasked.
 pub fn check_removal(cx: &Context, documents: &Documents, family: &str) -> Result<(), Denied> {
     ends_masking(starts::without_family(cx, documents, family))
+}
+
+/// What a fleet-wide role is told instead.
+pub(super) fn removal_warning(
+    cx: &Context,
+    documents: &Documents,
+    family: &str,
+) -> Option<Finding> {
+    let how = starts::without_family(cx, documents, family)?;
+    let message = format!("masking ends when a host is rebuilt or a pod is replaced: {how}");
+    Some(checks::warning(FindingKind::Overlay, "", message))
 }
 
 /// Refuses a team's resume that would accept a failed `leaks` check, or try it again.

@@ -131,6 +131,7 @@ pub(super) fn stage(
     tx: &mut Transaction<'_>,
     request: &ApplyRequest,
     (owner, overlay): (&str, &Overlay),
+    audited_changes: &str,
     outcome: &mut Outcome,
 ) {
     let name = qualified(&overlay.name);
@@ -164,7 +165,7 @@ pub(super) fn stage(
     }
     (head.owner, head.source) = (owner.to_owned(), request.source.clone());
     let detail = format!(
-        "{}: version {} ({})",
+        "{}: version {} ({}){audited_changes}",
         outcome.change,
         head.latest,
         overlay.hash()

@@ -545,8 +545,17 @@ impl Row {
 
     /// Whether it is lost, and its collector may still run: it reported no stop, and no agent has taken its place.
     pub fn may_run_unseen(&self) -> bool {
-        let is_replaced = self.exceptions.as_ref().is_some_and(|it| it.is_replaced);
-        self.link == Link::Lost && !self.has_stopped_cleanly() && !is_replaced
+        self.link == Link::Lost && !self.has_stopped_cleanly() && !self.is_replaced()
+    }
+
+    /// Whether it is absent, and has reported that its collector stops.
+    pub fn has_said_goodbye(&self) -> bool {
+        self.link == Link::Left || self.has_stopped_cleanly()
+    }
+
+    /// Whether its present absence is explained: another agent has its place, or an operator has retired its workload.
+    pub fn is_replaced(&self) -> bool {
+        self.exceptions.as_ref().is_some_and(|it| it.is_replaced)
     }
 
     /// When an absent agent was last heard from, if one is lost after this long.
@@ -559,7 +568,8 @@ impl Row {
 
     /// Whether it was the last pod of its workload, and none has come since.
     pub fn has_vanished(&self) -> bool {
-        self.link != Link::Connected && self.exceptions.as_ref().is_some_and(|it| it.has_vanished)
+        let is_marked = self.exceptions.as_ref().is_some_and(|it| it.has_vanished);
+        is_marked && self.link != Link::Connected && !self.is_replaced()
     }
 
     /// When it last started without the config that it had applied; 0 if never.

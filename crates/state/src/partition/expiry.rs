@@ -27,6 +27,8 @@ pub fn is_expired(row: &Row, columns: &Columns, snapshot: &Snapshot, cutoff_ms: 
         && !row.alias
         // Without its record, a stopped collector would be started when it returns.
         && !row.stopped
+        // A vanished workload is unknown until it returns or an operator retires it.
+        && !row.has_vanished()
         && !in_open_rollout()
         && !is_pinned()
 }

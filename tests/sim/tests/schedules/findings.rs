@@ -1,13 +1,15 @@
 //! Statements that were once wrong, each with the right one.
 
 use control::ops;
+use proto::api;
 use proto::store::RolloutState;
-use sim::quarter::MANIFESTS;
+use sim::quarter::{LOCAL_PIPELINE, MANIFESTS};
 use sim::time::wall_ms;
 
+use super::history::Link;
 use super::judge::{self, statement};
-use super::operations::{happen, pin};
-use super::world::{Link, World, run};
+use super::operations::{ROLLING_STEP_S, happen, pin};
+use super::world::{Operator, World, run};
 
 /// Returns a time at which a period can begin.
 async fn masked(world: &mut World<'_>) -> u64 {
@@ -46,21 +48,32 @@ fn headline(world: &World<'_>) -> String {
 fn a_workload_that_vanishes_is_unknown_from_its_goodbye_until_it_returns() {
     run(1, async |world| {
         let since_ms = masked(world).await;
-        happen(world, "roll a chart back", 1).await;
         let left_ms = wall_ms();
-        world.pass(44).await;
+        happen(world, "roll a chart back", 1).await;
+        world.pass(44 - ROLLING_STEP_S).await;
         assert_eq!(
             headline(world),
             "Unknown: all pods of prod/otel/agent-1 have left, and none has replaced them"
         );
-        assert_eq!(incidents(world, since_ms), ["Unknown vanished: a pod …"]);
-        assert!(world.company.leaks(since_ms).verdict.incidents[0].from_ms <= left_ms + 4_000);
+        assert_eq!(
+            incidents(world, since_ms),
+            ["Unknown vanished: a pod a pod …"]
+        );
+        assert!(
+            world.company.leaks(since_ms).verdict.incidents[0]
+                .from_ms
+                .abs_diff(left_ms)
+                <= 1_000
+        );
 
         happen(world, "restart Muster", 0).await;
         world.pass(20).await;
         happen(world, "replace a pod", 1).await;
         world.pass(20).await;
-        assert_eq!(incidents(world, since_ms), ["Unknown vanished: a pod"]);
+        assert_eq!(
+            incidents(world, since_ms),
+            ["Unknown vanished: a pod a pod"]
+        );
         judge::period(world, since_ms..wall_ms() - 10_000, false).unwrap();
 
         let returned_ms = wall_ms();
@@ -78,7 +91,7 @@ fn the_exposure_of_a_workload_that_vanishes_ends_with_its_goodbye() {
         }
         world.pass(10).await;
         happen(world, "roll a chart back", 1).await;
-        let left_ms = wall_ms();
+        let left_ms = wall_ms() - ROLLING_STEP_S * 1000;
         world.pass(50).await;
 
         let all = world.company.leaks(since_ms).verdict.incidents;
@@ -105,13 +118,185 @@ fn a_drained_node_changes_no_verdict_and_a_retired_family_ends_the_unknown_time(
         world.company.stop(10).await;
         world.links[10] = Link::Off;
         world.pass(44).await;
-        assert_eq!(incidents(world, since_ms), ["Unknown vanished: a pod …"]);
+        assert_eq!(
+            incidents(world, since_ms),
+            ["Unknown vanished: a pod a pod …"]
+        );
 
         ops::deletion::deactivate(&world.company.cx, "app-1", "retired", "", "operator")
             .await
             .unwrap();
         world.pass(20).await;
-        assert!(!incidents(world, since_ms).contains(&"Unknown vanished: a pod …".to_owned()));
+        assert!(
+            !incidents(world, since_ms).contains(&"Unknown vanished: a pod a pod …".to_owned())
+        );
+    });
+}
+
+#[test]
+fn a_workload_is_retired_only_after_its_goodbye_and_then_as_a_whole() {
+    const VANISHED: [&str; 1] = ["Unknown vanished: a pod a pod …"];
+    run(9, async |world| {
+        let (since_ms, cx) = (masked(world).await, &world.company.cx.clone());
+        let deactivate = |family| ops::deletion::deactivate(cx, family, "retired", "", "operator");
+
+        // A script removes the workload, and retires it before it is missed.
+        happen(world, "roll a chart back", 2).await;
+        deactivate("app-2").await.unwrap();
+        world.pass(50).await;
+        assert_eq!(incidents(world, since_ms), [""; 0]);
+
+        deactivate("app-1").await.unwrap();
+        world.pass(10).await;
+        happen(world, "roll a chart back", 1).await;
+        world.pass(50).await;
+        assert_eq!(incidents(world, since_ms), VANISHED);
+
+        for partition in &world.company.partitions {
+            partition.expire(std::time::Duration::ZERO).await;
+        }
+        world.pass(20).await;
+        assert_eq!(incidents(world, since_ms), VANISHED);
+    });
+
+    run(10, async |world| {
+        let since_ms = masked(world).await;
+        happen(world, "roll a chart back", 1).await;
+        world.pass(50).await;
+        assert_eq!(incidents(world, since_ms), VANISHED);
+
+        let named = world.company.leaks(since_ms).verdict.incidents[0].agents[0]
+            .uid
+            .clone();
+        let pod = [7, 10]
+            .map(|it| world.located(it))
+            .into_iter()
+            .find(|it| it.1.to_string() == named);
+        ops::agents::forget(&world.company.cx, pod.unwrap(), &Operator, "")
+            .await
+            .unwrap();
+        world.pass(30).await;
+        assert_eq!(
+            incidents(world, since_ms),
+            ["Unknown vanished: a pod a pod"]
+        );
+    });
+}
+
+#[test]
+fn a_workload_is_missed_whatever_it_ran_unless_it_left_before_masking() {
+    run(13, async |world| {
+        happen(world, "roll a chart back", 2).await;
+        world.pass(4).await;
+        let since_ms = masked(world).await;
+        assert_eq!(incidents(world, since_ms), [""; 0]);
+
+        let request = api::StartRolloutRequest {
+            family: "app-1".to_owned(),
+            back: true,
+            baseline: true,
+            plan: "sim".to_owned(),
+            ..Default::default()
+        };
+        world.start_request(request).await.unwrap();
+        world
+            .finish("app-1", RolloutState::Completed)
+            .await
+            .unwrap();
+        happen(world, "roll a chart back", 1).await;
+        world.pass(50).await;
+        assert_eq!(
+            incidents(world, since_ms),
+            ["Unknown vanished: a pod a pod …"]
+        );
+    });
+}
+
+#[test]
+fn the_exposure_of_a_forgotten_host_begins_with_its_collector() {
+    run(11, async |world| {
+        let since_ms = masked(world).await;
+        happen(world, "cut a link", 1).await;
+        world.pass(120).await;
+        ops::agents::forget(&world.company.cx, world.located(1), &Operator, "")
+            .await
+            .unwrap();
+        world.pass(90).await;
+
+        let edited_ms = wall_ms();
+        happen(world, "add a local pipeline", 1).await;
+        world.pass(10).await;
+        happen(world, "mend a link", 1).await;
+        world.pass(20).await;
+
+        let all = world.company.leaks(since_ms).verdict.incidents;
+        let from_ms = all.iter().map(|it| it.from_ms).min().unwrap();
+        assert!(
+            from_ms.abs_diff(edited_ms) <= 1_000,
+            "{edited_ms}: {all:#?}"
+        );
+    });
+}
+
+#[test]
+fn an_admin_is_warned_when_a_move_or_a_deletion_ends_masking() {
+    struct Admin;
+    impl ops::Caller for Admin {
+        fn name(&self) -> &str {
+            "admin"
+        }
+
+        fn role(&self) -> fleet::governance::actor::Role {
+            fleet::governance::actor::Role::Admin
+        }
+    }
+
+    run(12, async |world| {
+        let cx = &world.company.cx.clone();
+        happen(world, "replace a pod", 0).await;
+        world.company.hosts[6].edit_local_file(LOCAL_PIPELINE);
+        world.pass(4).await;
+        world
+            .company
+            .apply(&MANIFESTS.replace("spec: {sensitive", "spec: {exclude: [app-2], sensitive"))
+            .await;
+        world.start("overlay/pii", "sim").await.unwrap();
+        world
+            .finish("overlay/pii", RolloutState::Completed)
+            .await
+            .unwrap();
+
+        let request = api::LabelAgentsRequest {
+            set: [("app".to_owned(), "app-2".to_owned())].into(),
+            ..Default::default()
+        };
+        let agent = [world.located(1)];
+        let labelled = ops::agents::label(cx, &agent, &request, &Admin, |_, _| None)
+            .await
+            .unwrap();
+        let selected = (&agent[..], ops::ownership::sync(cx).await.unwrap());
+        let moved = ops::agents::resolve(cx, selected, &Default::default(), &Admin, |_, _| None)
+            .await
+            .unwrap();
+        let said = format!("{:?}", [labelled.decided, moved.decided]);
+        assert!(
+            said.contains("warning: overlay pii ends, since app-2/agent does not have it"),
+            "{said}"
+        );
+
+        for (family, warnings) in [("app-0", 1), ("app-2", 0)] {
+            let outcome = ops::deletion::deactivate(cx, family, "", "", "admin")
+                .await
+                .unwrap()
+                .remove(0);
+            assert_eq!(outcome.findings.len(), warnings, "{outcome:?}");
+            assert!(
+                outcome
+                    .findings
+                    .iter()
+                    .all(|it| it.message.starts_with("masking ends"))
+            );
+        }
     });
 }
 
@@ -159,6 +344,9 @@ fn a_host_that_leaves_the_scope_is_named() {
         world.start("overlay/pii", "sim").await.unwrap();
         world
             .finish("overlay/pii", RolloutState::Completed)
+            .await
+            .unwrap();
+        ops::agents::forget(&world.company.cx, world.located(4), &Operator, "")
             .await
             .unwrap();
         happen(world, "restart Muster", 0).await;

@@ -2,8 +2,10 @@
 //!
 //! A failure prints its seed and its schedule. `MUSTER_SIM_SEED=n` repeats one.
 
+mod catalogue;
 mod emergency;
 mod findings;
+mod history;
 mod judge;
 mod operations;
 mod world;
@@ -14,19 +16,18 @@ use prost::Message;
 use sim::chance::Chance;
 use sim::time::wall_ms;
 
-use self::operations::{Effect, NOT_GENERATED, OPERATIONS, WITHOUT_EFFECT};
+use self::catalogue::{BEFORE, OPERATIONS};
 use self::world::{World, run};
 use crate::seeds::{number, seeds};
 
-/// What teams do before the first masking.
-const BEFORE: [&str; 6] = [
-    "release",
-    "hold a release",
-    "hold a release",
-    "promote",
-    "pause",
-    "halt",
-];
+/// The calls that change neither what an agent runs nor what is known about it.
+const WITHOUT_EFFECT: &str = "AddWebhook AgentHistory AgentsAt Backup BatchGetAgentUsage CreateToken DeleteExpectation DeletePlan
+    DeletePolicy DeleteSource ExplainApply ExplainIncident GroupAgents ImportFamily MaskConfig ParseValues PlanCluster Preview
+    RemoveWebhook ReviewRollout RotateSigningKey RunSample ServerInfo SetExpectation SetSource TestWebhook ValidateRevision VerifyAudit";
+
+/// These can. The schedules have no tokens, approvals, budgets or regions, and their overlay stays.
+const NOT_GENERATED: &str = "AbandonRegion AcceptToken Adopt AnswerCheck ApplyPlan Approve ApproveDeletion DeleteBudget DeleteOverlay
+    Enroll Reject RemoveNode RevokeCredential RevokeToken RotateToken";
 
 #[test]
 fn the_rules_hold_for_every_statement_whatever_operators_and_hosts_do() {
@@ -35,7 +36,12 @@ fn the_rules_hold_for_every_statement_whatever_operators_and_hosts_do() {
     for seed in chosen.unwrap_or_else(|| seeds(8).collect()) {
         let played = run(seed, async |world| {
             let result = Box::pin(play(world, seed)).await;
-            result.map_err(|why| format!("{}\nMUSTER_SIM_SEED={seed}: {why}", world.log.join("\n")))
+            result.map_err(|why| {
+                format!(
+                    "{}\nMUSTER_SIM_SEED={seed}: {why}",
+                    world.history.log.join("\n")
+                )
+            })
         });
         failures.extend(played.err());
     }
@@ -53,10 +59,7 @@ async fn play(world: &mut World<'_>, seed: u64) -> Result<(), String> {
     world.pass(70).await;
 
     let (since_ms, is_harmless) = (wall_ms(), seed.is_multiple_of(2));
-    let allowed = OPERATIONS
-        .iter()
-        .filter(|it| !is_harmless || it.effect == Effect::Harmless);
-    let allowed = Vec::from_iter(allowed.map(|it| it.name));
+    let allowed = catalogue::names(is_harmless);
     for _ in 0..16 {
         operations::perform(world, chance.pick(&allowed), &mut chance).await;
         world.pass(chance.pick(&[2, 2, 6, 12, 40])).await;

@@ -1,4 +1,4 @@
-//! What a schedule draws from.
+//! Performs the operations of a schedule in the simulator.
 
 use control::controller::Verb;
 use control::ops::{self, agents, ownership};
@@ -9,97 +9,19 @@ use sim::chance::Chance;
 use sim::quarter::{LOCAL_PIPELINE, MANIFESTS, OVERLAY, TYPO};
 use sim::time::wall_ms;
 
-use super::world::{FAMILIES, FIRST_POD, HOSTS, Link, Operator, World, app, new_host};
+use super::catalogue::happens_outside_muster;
+use super::history::{FAMILIES, FIRST_POD, Link, app};
+use super::world::{HOSTS, Operator, World, new_host};
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
-    /// Afterwards every config still masks, and no evidence is lost.
-    Harmless,
-    MayExpose,
-}
-
-pub struct Operation {
-    pub name: &'static str,
-    pub effect: Effect,
-    /// The API's calls that it stands for. Empty for what happens outside Muster.
-    pub calls: &'static str,
-}
-
-const fn harmless(name: &'static str, calls: &'static str) -> Operation {
-    Operation {
-        name,
-        effect: Effect::Harmless,
-        calls,
-    }
-}
-
-const fn may_expose(name: &'static str, calls: &'static str) -> Operation {
-    Operation {
-        name,
-        effect: Effect::MayExpose,
-        calls,
-    }
-}
-
-pub const OPERATIONS: [Operation; 38] = [
-    harmless("release", "Apply StartRollout"),
-    harmless("hold a release", "Apply StartRollout"),
-    harmless("release a typo", "Apply StartRollout"),
-    harmless("go back", "StartRollout"),
-    harmless("promote", "PromoteRollout"),
-    harmless("pause", "PauseRollout"),
-    harmless("resume", "ResumeRollout"),
-    harmless("halt", "HaltRollout"),
-    harmless("roll back", "RollbackRollout"),
-    harmless("undo", "UndoRollout"),
-    harmless("freeze", "SetFreeze"),
-    harmless("thaw", "EndFreeze"),
-    harmless("unpin", "RemovePin"),
-    harmless("restart", "RestartAgents"),
-    harmless("retry", "RetryAgents"),
-    harmless("stop the collector", "StopCollectors"),
-    harmless("start the collector", "StopCollectors"),
-    harmless("move to another family", "LabelAgents ResolveOwner"),
-    may_expose("allow a key", "Apply StartRollout"),
-    may_expose("add a pattern", "Apply StartRollout"),
-    may_expose("exclude a family", "Apply StartRollout"),
-    may_expose("skip a family", "SkipFamilies"),
-    may_expose("release a debug log", "Apply StartRollout"),
-    may_expose("return to the baseline", "StartRollout"),
-    may_expose("pin", "SetPin"),
-    may_expose("forget", "ForgetAgent ForgetAgents"),
-    may_expose("deactivate", "DeactivateFamily"),
-    may_expose("delete", "DeleteFamily"),
-    harmless("reboot", ""),
-    harmless("replace a pod", ""),
-    harmless("cut a link", ""),
-    harmless("mend a link", ""),
-    harmless("restart Muster", ""),
-    may_expose("add a local pipeline", ""),
-    may_expose("export the log", ""),
-    may_expose("empty the local file", ""),
-    may_expose("restore a host", ""),
-    may_expose("roll a chart back", ""),
-];
-
-/// The calls that change neither what an agent runs nor what is known about it.
-pub const WITHOUT_EFFECT: &str = "AddWebhook AgentHistory AgentsAt Backup BatchGetAgentUsage CreateToken DeleteExpectation DeletePlan
-    DeletePolicy DeleteSource ExplainApply ExplainIncident GroupAgents ImportFamily MaskConfig ParseValues PlanCluster Preview
-    RemoveWebhook ReviewRollout RotateSigningKey RunSample ServerInfo SetExpectation SetSource TestWebhook ValidateRevision VerifyAudit";
-
-/// These can. The schedules have no tokens, approvals, budgets or regions, and their overlay stays.
-pub const NOT_GENERATED: &str = "AbandonRegion AcceptToken Adopt AnswerCheck ApplyPlan Approve ApproveDeletion DeleteBudget DeleteOverlay
-    Enroll Reject RemoveNode RevokeCredential RevokeToken RotateToken";
+/// Kubernetes replaces one pod after the other.
+pub const ROLLING_STEP_S: u64 = 10;
 
 pub const EXPORTED_LOG: &str = "service: {telemetry: {logs: {processors: [{batch: {exporter: {otlp: {endpoint: 'http://vendor.test/v1/logs'}}}}]}}}";
 
 /// A command that Muster refuses is part of the schedule.
 pub async fn perform(world: &mut World<'_>, name: &str, chance: &mut Chance) {
     let host = chance.below(HOSTS as u64) as usize;
-    let is_outside = OPERATIONS
-        .iter()
-        .any(|it| it.name == name && it.calls.is_empty());
-    let refusal = match is_outside {
+    let refusal = match happens_outside_muster(name) {
         true => {
             Box::pin(happen(world, name, host)).await;
             None
@@ -107,14 +29,8 @@ pub async fn perform(world: &mut World<'_>, name: &str, chance: &mut Chance) {
         false => Box::pin(command(world, name, host, chance)).await.err(),
     };
 
-    let refusal = refusal.map_or(String::new(), |it| {
-        format!(", refused: {}", partition::chain(&it))
-    });
-    world.log.push(format!(
-        "{} {name} (host {host}, {}){refusal}",
-        wall_ms() / 1000,
-        app(host)
-    ));
+    let refusal = refusal.map(|it| partition::chain(&it));
+    world.history.note(wall_ms(), name, host, refusal);
 }
 
 pub async fn steer(world: &World<'_>, id: &str, verb: Verb) -> ops::Result<()> {
@@ -325,12 +241,7 @@ async fn command_for_agent(
             )
             .await?;
         }
-        "forget" => {
-            agents::forget(cx, agent[0], &Operator, "").await?;
-            if world.links[host] != Link::Up {
-                world.declared_gone.push((host, wall_ms()..u64::MAX));
-            }
-        }
+        "forget" => agents::forget(cx, agent[0], &Operator, "").await?,
         _ => panic!("there is no operation `{name}`"),
     }
     Ok(())
@@ -347,19 +258,14 @@ pub async fn happen(world: &mut World<'_>, name: &str, host: usize) {
         "replace a pod" => replace(world, pod).await,
         "cut a link" if is_up => {
             world.company.hosts[host].is_reachable = false;
-            world.links[host] = Link::Cut {
-                since_ms: wall_ms(),
-                is_lost: false,
-            };
+            world.links[host] = Link::Cut;
+            world.unnoticed_cuts.insert(host, wall_ms());
         }
         "mend a link" => {
-            if let Some(cut) = world
-                .links
-                .iter()
-                .position(|it| matches!(it, Link::Cut { .. }))
-            {
+            if let Some(cut) = world.links.iter().position(|it| *it == Link::Cut) {
                 world.company.hosts[cut].is_reachable = true;
-                mark_up(world, cut);
+                world.links[cut] = Link::Up;
+                world.unnoticed_cuts.remove(&cut);
             }
         }
         "restart Muster" => {
@@ -385,6 +291,7 @@ pub async fn happen(world: &mut World<'_>, name: &str, host: usize) {
             {
                 world.company.stop(pod).await;
                 world.links[pod] = Link::Unmanaged;
+                world.pass(ROLLING_STEP_S).await;
             }
         }
         _ => {}
@@ -398,19 +305,12 @@ async fn replace(world: &mut World<'_>, pod: usize) {
     let unmanaged = Vec::from_iter((FIRST_POD..HOSTS).filter(is_unmanaged));
     match world.links[pod] {
         Link::Up => world.company.stop(pod).await,
-        Link::Cut { is_lost: false, .. } => return,
+        _ if world.unnoticed_cuts.contains_key(&pod) => return,
         _ => {}
     }
 
     for pod in unmanaged.into_iter().chain([pod]) {
         world.company.hosts[pod] = new_host(pod);
-        mark_up(world, pod);
-    }
-}
-
-fn mark_up(world: &mut World<'_>, host: usize) {
-    world.links[host] = Link::Up;
-    for (_, time) in world.declared_gone.iter_mut().filter(|it| it.0 == host) {
-        time.end = time.end.min(wall_ms());
+        world.links[pod] = Link::Up;
     }
 }

@@ -1,7 +1,6 @@
 //! Three families of hosts and pods, with a record of what each collector really did.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 
 use control::documents::lookup;
 use control::ops::{self, Caller};
@@ -15,10 +14,9 @@ use proto::uid::Uid;
 use sim::quarter::{Company, Host, MANIFESTS, OVERLAY, Storage, family, run_with};
 use sim::time::wall_ms;
 
-pub const FAMILIES: usize = 3;
-/// Host N is in family N % 3. The first six are no pods.
+use super::history::{FAMILIES, FIRST_POD, History, Link, Moment, app};
+
 pub const HOSTS: usize = 12;
-pub const FIRST_POD: usize = 6;
 
 const HELD: &str = "apiVersion: muster/v1
 kind: Plan
@@ -38,38 +36,16 @@ impl Caller for Operator {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
-    Up,
-    /// Its collector runs on. `is_lost` is set once the server has noticed.
-    Cut {
-        since_ms: u64,
-        is_lost: bool,
-    },
-    Off,
-    /// A collector without masking and without a Supervisor has taken the pod's place.
-    Unmanaged,
-}
-
-/// One host for one step.
-pub struct Moment {
-    pub host: usize,
-    pub at_ms: u64,
-    pub link: Link,
-    pub leaks: bool,
-}
-
 pub struct World<'c> {
     pub company: &'c mut Company,
     pub links: [Link; HOSTS],
     /// Each Supervisor's storage from before masking.
     pub backups: Vec<Storage>,
-    pub moments: Vec<Moment>,
+    pub history: History,
     /// By uid, each release that it has run, and whether with masking.
     pub ran: BTreeSet<(String, String, bool)>,
-    /// The hosts that an operator has declared gone while they were silent, and when.
-    pub declared_gone: Vec<(usize, Range<u64>)>,
-    pub log: Vec<String>,
+    /// When each host was cut off that the server does not know to be lost yet.
+    pub unnoticed_cuts: BTreeMap<usize, u64>,
     releases: u64,
     /// Each host's agent and config when it was last seen, and whether that leaks.
     last_configs: [(Option<Uid>, String, bool); HOSTS],
@@ -83,10 +59,9 @@ pub fn run<T: Send>(seed: u64, story: impl AsyncFnOnce(&mut World<'_>) -> T) -> 
             company,
             links: [Link::Up; HOSTS],
             backups: vec![],
-            moments: vec![],
+            history: History::default(),
             ran: BTreeSet::new(),
-            declared_gone: vec![],
-            log: vec![],
+            unnoticed_cuts: BTreeMap::new(),
             releases: 0,
             last_configs: Default::default(),
         };
@@ -106,18 +81,6 @@ pub fn new_host(number: usize) -> Host {
     let mut host = Host::new(number, number >= FIRST_POD);
     host.family = number % FAMILIES;
     host
-}
-
-pub fn app(number: usize) -> String {
-    format!("app-{}", number % FAMILIES)
-}
-
-/// The name under which a certificate lists a host, or the node of a pod.
-pub fn listed_name(host: usize) -> String {
-    match host < FIRST_POD {
-        true => format!("host-{host}"),
-        false => format!("prod/node-{host}"),
-    }
 }
 
 /// Each release exports to a host of its own.
@@ -200,19 +163,9 @@ impl World<'_> {
 
     async fn notice_silences(&mut self) {
         let lost_after_ms = self.company.partitions[0].lost_after_ms();
-        for host in 0..HOSTS {
-            if let Link::Cut {
-                since_ms,
-                is_lost: false,
-            } = self.links[host]
-                && wall_ms() >= since_ms + lost_after_ms
-            {
-                self.company.lose(host).await;
-                self.links[host] = Link::Cut {
-                    since_ms,
-                    is_lost: true,
-                };
-            }
+        let is_lost = |_: &usize, since_ms: &mut u64| wall_ms() >= *since_ms + lost_after_ms;
+        for (host, _) in Vec::from_iter(self.unnoticed_cuts.extract_if(.., is_lost)) {
+            self.company.lose(host).await;
         }
     }
 
@@ -233,7 +186,7 @@ impl World<'_> {
             }
 
             let leaks = link == Link::Unmanaged || link != Link::Off && last.2;
-            self.moments.push(Moment {
+            self.history.moments.push(Moment {
                 host,
                 at_ms: wall_ms(),
                 link,

@@ -144,6 +144,15 @@ fn add_children(
                 ..composed.revision.clone()
             };
             documents.put_revision(revision, &mut change.writes);
+
+            let detail = format!(
+                "new revision: revision {}, composed from revision {} for rollout {} of {}",
+                child.to, child.from, child.parent, progress.parent.family
+            );
+            let object = format!("family/{name}");
+            change
+                .acts
+                .push(act(&child.actor, "family.compose", object, detail));
         }
 
         let detail = format!(

@@ -9,6 +9,9 @@ use state::leaks::roster;
 
 use super::batch::Batch;
 
+/// The most names that a leader remembers as having left the scope.
+const LEFT_SCOPE_MAX: usize = 50_000;
+
 /// A host or a workload in one family.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Listing {
@@ -29,30 +32,41 @@ pub(super) struct Roster {
     overlay: String,
     /// The number of agents of each open entry.
     open: BTreeMap<Arc<Listing>, u32>,
+    /// By name, the agents that have ever left the scope. One that is forgotten or replaced can come back.
+    left_scope: BTreeMap<Box<str>, Arc<Listing>>,
     unstored: VecDeque<(Arc<Listing>, Change)>,
 }
 
 impl Roster {
     /// Has the entries that an earlier leader left open, as yet without agents.
     pub fn load(view: &View, overlay: &str) -> Result<Self, Fatal> {
-        let mut open = BTreeMap::new();
+        let mut loaded = Roster {
+            overlay: overlay.to_owned(),
+            ..Roster::default()
+        };
         for stored in view.scan::<RosterEntry>(table::ROSTER, &roster::prefix(overlay)) {
             let (.., entry) = stored?;
-            if roster::end_s(&entry) == roster::OPEN {
-                let listing = Listing {
-                    standing: entry.standing(),
-                    name: entry.name.into(),
-                    family: entry.family.into(),
-                    is_excepted: entry.excepted,
-                };
-                open.insert(Arc::new(listing), 0);
+            let is_open = roster::end_s(&entry) == roster::OPEN;
+            let listing = Arc::new(Listing {
+                standing: entry.standing(),
+                name: entry.name.into(),
+                family: entry.family.into(),
+                is_excepted: entry.excepted,
+            });
+
+            loaded.remember(&listing);
+            if is_open {
+                loaded.open.insert(listing, 0);
             }
         }
-        Ok(Roster {
-            overlay: overlay.to_owned(),
-            open,
-            unstored: VecDeque::new(),
-        })
+        Ok(loaded)
+    }
+
+    fn remember(&mut self, listing: &Arc<Listing>) {
+        if listing.standing == Standing::LeftScope && self.left_scope.len() < LEFT_SCOPE_MAX {
+            self.left_scope
+                .insert(listing.name.clone(), listing.clone());
+        }
     }
 
     /// Closes the loaded entries that have got no agent.
@@ -63,20 +77,9 @@ impl Roster {
         }
     }
 
-    /// An open entry for an agent with this name that has left the scope.
+    /// How an agent with this name was listed when it had left the scope.
     pub fn left_scope(&self, name: &str) -> Option<Listing> {
-        let first = Listing {
-            name: name.into(),
-            family: "".into(),
-            is_excepted: false,
-            standing: Standing::Reported,
-        };
-        let mut own = self
-            .open
-            .range(first..)
-            .map(|it| &**it.0)
-            .take_while(|it| *it.name == *name);
-        own.find(|it| it.standing == Standing::LeftScope).cloned()
+        self.left_scope.get(name).map(|it| Listing::clone(it))
     }
 
     /// Moves an agent from the listings that it has to the `wanted` ones.
@@ -95,6 +98,7 @@ impl Roster {
         let shared = self.open.get_key_value(&listing).map(|it| it.0.clone());
         let listing = shared.unwrap_or_else(|| {
             let new = Arc::new(listing);
+            self.remember(&new);
             self.unstored
                 .push_back((new.clone(), Change::Enter(at_ms / 1000)));
             new

@@ -1,16 +1,20 @@
 //! Deletes agents' records.
 
+use fleet::protection::roster::lasting_workload;
 use futures::StreamExt;
 use partition::chain;
 use partition::client::Located;
 use partition::client::agents::{GetRecord, HasDone};
 use partition::ledger::{Fatal, ProposeError, act, once};
 use proto::api::ChangedAgents;
+use state::inventory::Row;
 
 use super::each::CONCURRENT_CHANGES;
-use super::guards::Guards;
+use super::guards::{self, Guards};
 use crate::context::Context;
+use crate::controller::replaced::retire;
 use crate::documents::refusals::{Conflict, NotFound, Refused};
+use crate::leaks::workloads::PodsOf;
 use crate::ops::{Caller, Error, Result};
 
 /// Attempts before a conflict with another writer is reported.
@@ -69,5 +73,12 @@ async fn remove(
     guards.check_forget(uid, &agent).map_err(Refused::Agent)?;
     let (actor, object) = (guards.caller.name(), format!("agent/{uid}"));
     let event = act(actor, "agent.forget", object, String::new());
-    Ok(partition.remove(uid, (version, agent), event, key).await?)
+    let last_pod = guards::row(&agent).filter(Row::has_vanished);
+    partition.remove(uid, (version, agent), event, key).await?;
+
+    // Its other pods are gone too, and would keep the workload unknown.
+    if let Some(workload) = last_pod.and_then(|it| lasting_workload(&it)) {
+        retire(guards.cx, PodsOf::Workload(workload)).await;
+    }
+    Ok(())
 }

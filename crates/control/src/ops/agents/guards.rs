@@ -164,26 +164,37 @@ impl<'a> Guards<'a> {
     }
 
     /// Refuses a change after which an owned agent would be offered another config at once, unless that has authority.
-    pub fn check_move(&self, before: &Row, after: &Row) -> Result<(), String> {
+    /// Returns a warning if the agent loses an overlay by it.
+    pub fn check_move(&self, before: &Row, after: &Row) -> Result<Option<String>, String> {
         self.check_exceptions(before, after)?;
         let (Some((from, _)), Some(to)) = (before.owner(), self.new_config(before, after)) else {
-            return Ok(());
+            return Ok(None);
         };
         let documents = self.cx.control.read();
         let (family, role) = to.owner.unwrap_or_default();
         let revision = to.revision.and_then(|it| documents.revision(&family, it.0));
         let Some(revision) = revision else {
-            return Ok(()); // a baseline or a stop, which only a rollback or another command brings about
+            return Ok(None); // a baseline or a stop, which only a rollback or another command brings about
         };
-        let mut change = Change::of_move(&documents, from, &revision.value);
-        // An admin must be able to move an agent to a family that an overlay excludes, which no rollout can.
-        change.exempt.overlays = self.caller.role().may(Act::BreakGlass);
         let effect = match before.owner() == Some((&family, &role)) {
             true => format!("it would get another config of {family}/{role}"),
             false => format!("it would move to {family}/{role}"),
         };
-        let missing = authority::missing(&documents, &change).pop();
-        missing.map_or(Ok(()), |it| Err(refusal(&effect, from, &it)))
+
+        let change = Change::of_move(&documents, from, &revision.value);
+        let mut warning = None;
+        for missing in authority::missing(&documents, &change).iter().rev() {
+            match missing {
+                // An admin must be able to move an agent to a family that an overlay excludes, which no rollout can.
+                Waiting::LacksOverlay { name, .. } if self.caller.role().may(Act::BreakGlass) => {
+                    warning = Some(format!(
+                        "warning: overlay {name} ends, since {family}/{role} does not have it"
+                    ));
+                }
+                _ => return Err(refusal(&effect, from, missing)),
+            }
+        }
+        Ok(warning)
     }
 
     /// Only a fleet-wide role can move an agent into an exception.
@@ -253,6 +264,7 @@ impl<'a> Guards<'a> {
             return Ok(());
         }
         self.check_move(&before, &after)
+            .map(drop)
             .map_err(|why| format!("agent {uid} would enrol again, and {why}"))
     }
 }

@@ -37,12 +37,13 @@ pub async fn resolve(
     let overrides = Overrides::new(cx, agents, request.keep, unreadable);
     let decide = |located: Located, agent: &mut store::Agent| {
         let before = guards::row(agent);
-        let Some(words) = overrides.write(located, agent)? else {
+        let Some(mut words) = overrides.write(located, agent)? else {
             return Ok(None);
         };
         if let Some((before, after)) = before.zip(guards::row(agent)) {
             guards.check_override(&after)?;
-            guards.check_move(&before, &after)?;
+            let warning = guards.check_move(&before, &after)?;
+            words.extend(warning.map(|it| format!("; {it}")));
         }
         let detail = with_reason(words.clone(), &request.reason);
         let transition = merge::transition(now_ms(), "owner resolved", "", "", &detail);

@@ -138,16 +138,20 @@ impl Tracker {
                 .watch
                 .connect(agent.said_goodbye.then_some(started_ms), self.now_ms);
         }
-        // A vanished workload is unknown from its last goodbye on, although that is found later.
+        // The pod of a vanished workload is unknown from its goodbye on, although that is found later.
         if examined.has_vanished() {
             agent.watch.connect(None, self.now_ms);
         }
-        agent.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
+        agent.said_goodbye = row.has_said_goodbye();
 
         let opened_ms = agent.watch.open_since_ms();
         let before = agent.watch.verdict();
         let offered_ms = self.follow_start(partition, row, &scoped, &mut agent);
-        self.follow_config(row, &examined, &mut agent, offered_ms.unwrap_or(started_ms));
+        let since_ms = match examined.has_vanished() {
+            true => row.heard_ms(partition.lost_after_ms()),
+            false => offered_ms.unwrap_or(started_ms),
+        };
+        self.follow_config(row, &examined, &mut agent, since_ms);
         agent.group = group;
         agent.is_forgotten = false;
         Self::follow_absence(partition, row, &examined, &mut agent, self.now_ms);
@@ -206,7 +210,7 @@ impl Tracker {
         Some(offered_ms)
     }
 
-    /// `started_ms` is the start of its present collector.
+    /// `started_ms` is the start of its present collector, or the goodbye of a vanished pod.
     fn follow_config(
         &mut self,
         row: &Row,
@@ -236,11 +240,10 @@ impl Tracker {
         }
 
         // The verdict on a pod's last config ends with its goodbye, however much later the workload is missed.
-        let at_ms = match examined.has_vanished() {
-            true => row.link_since_ms,
-            false => self.now_ms,
+        let (started_ms, at_ms) = match examined.has_vanished() {
+            true => (Some(started_ms), started_ms),
+            false => (has_changed.then_some(started_ms), self.now_ms),
         };
-        let started_ms = has_changed.then_some(started_ms);
         self.set(row.uid, agent, examined.verdict, started_ms, at_ms);
 
         let lacking = examined.compliance.gap();
@@ -338,10 +341,11 @@ impl Tracker {
 
     /// A new agent's time begins at its reported start, however late it connects.
     fn new_watch(&self, partition: &Partition, row: &Row) -> Watch {
-        let created_ms = row
-            .uid
-            .created_ms()
-            .filter(|it| it + UID_AGE_MS_MAX >= row.first_seen_ms);
+        // The earlier time of a forgotten agent has been recorded.
+        let created_ms = row.uid.created_ms().filter(|it| {
+            it + UID_AGE_MS_MAX >= row.first_seen_ms
+                && matches::forgotten(partition, row.uid).is_none()
+        });
         let starts = [
             created_ms,
             first_config(partition, row).map(|it| it.started_ms),

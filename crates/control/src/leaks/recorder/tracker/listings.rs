@@ -59,19 +59,18 @@ impl Tracker {
 
     /// An agent that was in scope stays listed, in the family that it had then.
     fn leave_scope(&mut self, row: &Row, agent: &mut Tracked) {
-        let mut wanted = Vec::from_iter(agent.listed.iter().map(|it| Listing::clone(it)));
-        // A new leader knows that only from the entries that were left open.
-        if wanted.is_empty() && self.must_recall {
-            wanted.extend(
-                matches::listed_as(row)
-                    .iter()
-                    .filter_map(|name| self.roster.left_scope(name)),
-            );
-        }
-
-        wanted
-            .iter_mut()
-            .for_each(|it| it.standing = Standing::LeftScope);
+        let listing = |name: String| match agent.listed.first() {
+            Some(before) => Some(Listing {
+                name: name.into(),
+                standing: Standing::LeftScope,
+                ..Listing::clone(before)
+            }),
+            None => self.roster.left_scope(&name),
+        };
+        let wanted = matches::listed_as(row)
+            .into_iter()
+            .filter_map(listing)
+            .collect();
         self.roster.update(&mut agent.listed, wanted, self.now_ms);
     }
 }
