@@ -46,6 +46,7 @@ mod flows;
 mod paired;
 mod recipes;
 mod restarts;
+mod schedules;
 mod seeds;
 mod starts;
 mod upgrades;

@@ -88,6 +88,12 @@ impl Backend {
         times.max().copied()
     }
 
+    /// Whether a request had this value in any header.
+    pub fn has_seen(&self, value: &str) -> bool {
+        let value = HeaderValue::from_str(value).unwrap();
+        self.header_values.lock().unwrap().contains_key(&value)
+    }
+
     fn authenticate(&self, headers: &HeaderMap) -> bool {
         let values = headers.values().map(|it| (it.clone(), self.ledger.now()));
         self.header_values.lock().unwrap().extend(values);
