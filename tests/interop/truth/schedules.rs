@@ -110,13 +110,33 @@ fn judge_period(world: &mut World, period_ms: Range<u64>, is_harmless: bool) {
         .filter(|it| period_ms.contains(&it.at_ms))
         .count();
     println!("{during} addresses arrived in the period");
-    assert!(!is_harmless || during == 0);
+    if is_harmless {
+        let (total, arrived) = (&document.statement.total, arrivals(world, &period_ms));
+        assert!(
+            during == 0 && total.matched == 0 && total.examined <= arrived,
+            "{arrived} records arrived: {total:?}"
+        );
+    }
 
     world.history.moments.extend(leaks);
     let judged = world
         .history
         .judge(&document.statement, period_ms, is_harmless);
     judged.unwrap_or_else(|why| panic!("{why}"));
+}
+
+/// Counts are dated by their export, so this includes the records of one more interval at each end.
+fn arrivals(world: &World, period_ms: &Range<u64>) -> u64 {
+    let (widened, streams) = (
+        period_ms.start - 4_000..period_ms.end + 4_000,
+        world.ledger.streams(),
+    );
+    let all = streams
+        .iter()
+        .flat_map(|it| &it.records)
+        .flat_map(|it| &it.arrivals);
+    all.filter(|it| widened.contains(&world.ledger.unix_ms(**it)))
+        .count() as u64
 }
 
 /// One for each address that the backend has got, with the link that its host had then.

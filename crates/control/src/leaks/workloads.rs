@@ -189,7 +189,9 @@ fn can_be_missed(now_ms: u64) -> impl Fn(&&Row) -> bool {
         row.link != Link::Connected
             && (row.link_since_ms + RECENT_MS >= now_ms || row.has_vanished())
             && !row.is_replaced()
-            && !runs_no_collector(row)
+            && !row.is_sdk()
+            // The silence of a collector that an operator has stopped would look like a goodbye.
+            && (row.link == Link::Left || !runs_no_collector(row))
     }
 }
 

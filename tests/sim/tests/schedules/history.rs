@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use formats::certificate::period::Statement;
-use formats::certificate::period::audit::{Audit, Covered};
+use formats::certificate::period::audit::{Audit, Covered, Incident};
 
 /// Host N is in family N % 3.
 pub const FAMILIES: usize = 3;
@@ -123,7 +123,17 @@ impl History {
     fn is_accounted_for(&self, audit: &Audit, entries: &[&Covered], moment: &Moment) -> bool {
         let (at_ms, is_unmanaged) = (moment.at_ms, moment.link == Link::Unmanaged);
         let ids = Vec::from_iter(entries.iter().flat_map(|it| &it.incidents));
-        let mut incidents = audit.incidents.iter().filter(|it| ids.contains(&&it.id));
+        // The node of a pod that left before the period is not listed, but its workload's incident is.
+        let is_of_workload = |it: &Incident| {
+            is_unmanaged
+                && entries.is_empty()
+                && it.cause == "vanished"
+                && (it.families.is_empty() || it.families.contains(&app(moment.host)))
+        };
+        let mut incidents = audit
+            .incidents
+            .iter()
+            .filter(|it| ids.contains(&&it.id) || is_of_workload(it));
         if incidents.any(|it| contains(&[it.from.clone(), it.to.clone()], at_ms, SLACK_MS)) {
             return true;
         }
