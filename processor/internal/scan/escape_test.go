@@ -50,7 +50,7 @@ var secretsInText = []string{
 	"pin=«hunter22» a=1", `pin="«hunter 22»"`, `pin='«hunter 22»'`, `{"pin":"«hunter\"two»","a":1}`, `{"pin": "«hunter22\\»"}`,
 	`{'pin': '«hunter22»'}`, `{"pin"=>"«hunter22»"}`, `{"vault_token":"«a0000000000000000»"}`, "{User:kim Pin:«hunter22» Admin:true}",
 	`{"name":"pin","value":"«hunter22»"}`, `["--pin","«hunter22»"]`, "<pin>«hunter22»</pin>", "\x1b[36mpin\x1b[0m=«hunter22» a=1",
-	"\x1b[32m«4111111111111111»\x1b[0m",
+	"\x1b[32m«4111111111111111»\x1b[0m", "{\n\t\"pin\":\t\"«hunter22»\"\n}", "{\"pin\":\r\n  \"«hunter22»\"}", "\npin:\t«hunter22»\n",
 }
 
 var longWord = regexp.MustCompile(`[[:alnum:]]{3,}`)

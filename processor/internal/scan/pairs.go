@@ -39,6 +39,20 @@ func isQuote(c byte) bool {
 	return c == '"' || c == '\''
 }
 
+// skipEscaped skips white space, whether or not it is escaped.
+func skipEscaped(members *class, text string, i int) int {
+	for {
+		if i = members.skip(text, i); at(text, i) != '\\' {
+			return i
+		}
+		char, end, ok := afterBackslashes(text, i)
+		if !ok || char > ' ' || !members[char] {
+			return i
+		}
+		i = end
+	}
+}
+
 // skipColour returns the end of a terminal colour at i, or else i.
 func skipColour(text string, i int) int {
 	char, code := rune(at(text, i)), i+1
@@ -91,7 +105,7 @@ func valueAfter(text string, separator int, isGreedy bool) (start, end int, isCl
 	}
 	// In "key= other=1", the value is empty.
 	if text[separator] == ':' || blank[at(text, separator-1)] {
-		start = space.skip(text, start)
+		start = skipEscaped(space, text, start)
 	}
 	switch open := backslash.skip(text, start); {
 	case isQuote(at(text, open)) && open-start <= maxQuoteEscapes:

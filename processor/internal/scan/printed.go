@@ -33,8 +33,9 @@ func printedValue(text string, separator int) (start, end int) {
 	if start = skipColour(text, separator+1); text[separator] == '=' && at(text, start) == '>' {
 		start++
 	}
-	isSpaced := blank[at(text, start)]
-	start = skipColour(text, blank.skip(text, start))
+	value := skipEscaped(blank, text, start)
+	isSpaced := value > start
+	start = skipColour(text, value)
 	if open := backslash.skip(text, start); anyQuote[at(text, open)] && open-start <= maxQuoteEscapes {
 		if endsString(text, separator, open) {
 			return 0, 0
@@ -284,7 +285,12 @@ func endsLine(text string, i int) bool {
 	case '"':
 		return at(text, i-1) != '\\' && endsValue(text, i+1)
 	case '\\':
-		return at(text, i+1) == 'n' || at(text, i+1) == 'r'
+		// A run of backslashes is read once, which keeps a scan linear.
+		if at(text, i-1) == '\\' {
+			return false
+		}
+		char, _, _ := afterBackslashes(text, i)
+		return char == '\n' || char == '\r'
 	}
 	return false
 }
