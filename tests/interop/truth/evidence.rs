@@ -374,6 +374,24 @@ fn short_a_backlog_from_before_masking_is_not_verified_until_it_has_left() {
 }
 
 #[test]
+fn a_backlog_from_out_of_scope_is_not_protected() {
+    let mut run = Run::start(true, true);
+    let mut excluding = run.shape.overlay(1);
+    excluding["spec"]["exclude"] = json!([FAMILY]);
+    run.roll_out(&excluding);
+    run.world.backend.set(Some(Fault::Unavailable));
+    sleep(Duration::from_secs(12));
+    run.roll_out(&run.shape.overlay(1));
+
+    let (before, recovered) = (run.exposures().len(), run.world.ledger.now());
+    run.world.backend.set(None);
+    run.until_quiet();
+    assert!(run.exposures().len() > before);
+    run.duties = vec![(recovered, Some(Due::NotProtected))];
+    run.check();
+}
+
+#[test]
 fn a_queue_from_before_masking_is_not_protected_when_it_is_opened_again() {
     let mut run = Run::start(true, true);
     let world = &run.world;

@@ -334,6 +334,38 @@ fn the_time_of_a_silent_host_is_stated_as_assumed() {
 }
 
 #[test]
+fn the_time_before_a_host_has_reported_anything_is_stated_as_assumed() {
+    run(14, async |world| {
+        let since_ms = masked(world).await;
+        // Its Supervisor writes its uid, and then fails to start.
+        let mut late = super::world::new_host(13);
+        (late.is_pod, late.is_reachable) = (false, false);
+        world.pass(90).await;
+
+        late.boot();
+        world.company.hosts.push(late);
+        for _ in 0..15 {
+            world.company.step_first(13).await;
+        }
+
+        let statement = statement(world, since_ms..wall_ms());
+        let entries = statement.audit.as_ref().unwrap().find("host-13");
+        let booted = control::certificate::timestamp(since_ms + 88_000);
+        assert!(
+            entries.iter().any(|it| !it.assumed.is_empty()),
+            "{entries:#?}"
+        );
+        assert!(
+            entries
+                .iter()
+                .flat_map(|it| &it.times)
+                .all(|it| it[0] >= booted),
+            "{entries:#?}"
+        );
+    });
+}
+
+#[test]
 fn a_host_that_leaves_the_scope_is_named() {
     run(4, async |world| {
         masked(world).await;

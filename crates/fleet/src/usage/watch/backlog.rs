@@ -80,9 +80,10 @@ impl Backlog {
         }
 
         let held = held.filter(|it| *it < own.protection && shown.matches.is_none())?;
-        // A queue that was only possible is stated with the time before masking.
+        // A queue that was only possible is stated with the time before masking, or out of scope.
         let is_seen = was_waiting || self.is_waiting();
-        Some(if is_seen && held == Protection::BeforeMasking {
+        let was_unmasked = matches!(held, Protection::BeforeMasking | Protection::OutOfScope);
+        Some(if is_seen && was_unmasked {
             Protection::Unknown
         } else {
             held

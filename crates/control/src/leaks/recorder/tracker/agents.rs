@@ -25,7 +25,7 @@ use crate::survey::{scope, short};
 /// A uid can be much older than the collector that uses it, so it dates a start only within this time.
 const UID_AGE_MS_MAX: u64 = 3_600_000;
 /// A collector that registers within this time is new. An older one may have been counted before it was forgotten.
-const REGISTRATION_MS: u64 = 30_000;
+pub(super) const REGISTRATION_MS: u64 = 30_000;
 /// For this long after a rollout of the overlay, a queue that is left on a disk can have records from before it.
 pub(super) const INHERITANCE_MS: u64 = 86_400_000;
 
@@ -443,7 +443,7 @@ fn record(partition: &Partition, row: &Row) -> Option<store::Agent> {
 }
 
 /// The earliest of `seen_ms` and some times on the agent's clock, of which 0 is unknown.
-fn earliest(seen_ms: u64, reported_ms: impl IntoIterator<Item = u64>) -> u64 {
+pub(super) fn earliest(seen_ms: u64, reported_ms: impl IntoIterator<Item = u64>) -> u64 {
     reported_ms
         .into_iter()
         .filter(|it| *it != 0)

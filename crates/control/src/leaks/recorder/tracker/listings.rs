@@ -5,6 +5,7 @@ use partition::Partition;
 use proto::store::{Link, Standing};
 use state::inventory::Row;
 
+use super::agents::{REGISTRATION_MS, earliest};
 use super::{Tracked, Tracker};
 use crate::leaks::examiner::Examined;
 use crate::leaks::matches;
@@ -41,7 +42,15 @@ impl Tracker {
         let is_connected = row.link == Link::Connected;
         if is_connected || is_new && opened_ms.is_some_and(|it| it < row.link_since_ms) {
             let wanted = listings(row, agent, is_in_scope.then_some(Standing::Reported));
-            let since_ms = opened_ms.filter(|_| is_new).unwrap_or(self.now_ms);
+            let mut since_ms = opened_ms.filter(|_| is_new).unwrap_or(self.now_ms);
+
+            // Its time can begin with its uid, long before anything that it has reported.
+            let reported_ms = earliest(row.first_seen_ms, [row.started_ms]);
+            if is_new && is_in_scope && since_ms + REGISTRATION_MS < reported_ms {
+                let assumed = listings(row, agent, Some(Standing::Assumed));
+                self.roster.update(&mut agent.listed, assumed, since_ms);
+                since_ms = reported_ms;
+            }
             self.roster.update(&mut agent.listed, wanted, since_ms);
         }
 
