@@ -393,7 +393,12 @@ async fn what_is_to_be_replaced_goes_on_until_the_newer_one_has_its_approvals() 
     scene.stable("one").await;
     scene.store("two").await;
     let old = scene.start("canary").await;
-    scene.state(&old, "running").await;
+    // A canary that changes between the next preview and its start would make that preview stale.
+    scene
+        .until(&old, "the canary to run it", |rollout| {
+            rollout.total.as_ref().is_some_and(|t| t.converged == 1)
+        })
+        .await;
     scene.apply(&edge("three", "  approvals: 1\n"));
     let third = scene.api.delivery_hash("edge", "agent").await;
     let new = scene.cli.json(&[
