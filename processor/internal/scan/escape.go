@@ -36,8 +36,11 @@ type escape struct {
 	backslashes, backslashesBefore int
 }
 
+// CEF, shells and quoted regular expressions put a backslash before these.
+const punctuation = "=@.:-+"
+
 var (
-	escapeLetter = oneOf("nrtbf/uUxaev" + digits)
+	escapeLetter = oneOf("nrtbf/uUxaev" + digits + punctuation)
 	shortEscapes = [...]rune{'n': '\n', 'r': '\r', 't': '\t', 'b': '\b', 'f': '\f', '/': '/', 'a': '\a', 'e': '\x1b', 'v': '\v', '0': 0}
 	entityName   = oneOf(alnums + "#")
 	// HAProxy escapes these, control characters, and what is not ASCII.
@@ -107,6 +110,8 @@ func backslashEscape(text string, start int) escape {
 		e.char, e.notation = shortEscapes[c], minimalJSON
 	case c == 'a', c == 'e', c == 'v', c == '0' && !digit[at(text, i+1)]:
 		e.char, e.notation = shortEscapes[c], ambiguous
+	case !alnum[c]:
+		e.char, e.notation = rune(c), ambiguous
 	case digit[c]:
 		e.char, e.end, _ = bytesAt(text, i-own, text[i-own:i], octalByte)
 		e.notation, ok = ambiguous, e.end > i

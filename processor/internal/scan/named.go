@@ -54,6 +54,9 @@ func plainValue(text string, separator int) (start, end int) {
 	if isBareColon(text, separator) {
 		return 0, 0
 	}
+	if start, end, ok := doubledString(text, separator); ok {
+		return start, end
+	}
 	// Python's strings can hold brackets and double quotes.
 	if open := blank.skip(text, separator+1); text[separator] == ':' && strings.HasPrefix(text[open:], "['") {
 		if end = balancedEnd(text, open); text[end-1] == ']' {

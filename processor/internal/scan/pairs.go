@@ -79,9 +79,35 @@ func skipColourBack(text string, i int) int {
 	return i
 }
 
+// hasDoubledQuote reports whether a name ends before i with two quotes, as CSV and SQL write one.
+func hasDoubledQuote(text string, i int) bool {
+	return isQuote(at(text, i-1)) && at(text, i-2) == text[i-1] && nameByte[at(text, i-3)]
+}
+
+// doubledString reads the string after a key with doubled quotes.
+func doubledString(text string, separator int) (start, end int, ok bool) {
+	closed, open := blank.skipBack(text, separator), skipEscaped(space, text, separator+1)
+	if at(text, open) == '>' {
+		open = blank.skip(text, open+1)
+	}
+	if !hasDoubledQuote(text, closed) || !strings.HasPrefix(text[open:], text[closed-2:closed]) {
+		return 0, 0, false
+	}
+
+	end, isClosed := closingQuote(text, open+1, 0)
+	// An escaped quote is doubled too, and its second half does not close the string.
+	for isClosed && at(text, end+1) != text[open] || isClosed && at(text, end-2) == '\\' && text[end-1] == text[open] {
+		end, isClosed = closingQuote(text, end, 0)
+	}
+	return open + 2, end, true
+}
+
 func keyBefore(text string, separator int) string {
 	end := blank.skipBack(text, separator)
 	if isQuote(at(text, end-1)) {
+		if hasDoubledQuote(text, end) {
+			end--
+		}
 		end = backslash.skipBack(text, end-1)
 		return text[quotedName.skipBack(text, end):end]
 	}

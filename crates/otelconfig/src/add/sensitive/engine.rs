@@ -106,8 +106,7 @@ impl Sensitive {
             ""
         };
         let mut text = self.unseen(&format!("span links, bytes values, profiles{exemplars}"));
-        text +=
-            r"; so are values and key names next to an escape such as \x22, #012, &quot; or \u0022";
+        text += r"; so are values and key names next to an escape such as \x22, #012, &quot;, \u0022, \@ or a doubled quote";
         if release < DEFAULT_RELEASE {
             text += "; older collectors, such as 0.146, also miss a resource's schema URL";
         }
