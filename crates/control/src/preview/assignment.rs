@@ -397,6 +397,7 @@ mod tests {
             owned: true,
             ahead: false,
             pinned: false,
+            is_in_conflict: false,
             taken_from: None,
             returns_to: None,
             row: None,

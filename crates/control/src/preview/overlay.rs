@@ -64,7 +64,7 @@ pub(crate) fn compute(
 
     for family in &mut families {
         family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
-        family.count(documents, &reach, request.back);
+        family.count(&progress, &reach);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
 

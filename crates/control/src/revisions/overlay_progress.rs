@@ -138,6 +138,14 @@ impl<'d> ParentProgress<'d> {
             && self.wanted(family) == adopted
     }
 
+    /// Whether it rolls the stable version out again. That is for the agents that lack it, as after the end of a pin.
+    pub(crate) fn is_restart(&self) -> bool {
+        let has_ended = self.parent.prepared && rollout_state(self.parent.state()).is_final();
+        !has_ended
+            && self.parent.roll_back.is_none()
+            && self.documents.stable_number(&self.parent.family) == self.parent.to
+    }
+
     fn is_equivalent(&self, one: u64, other: u64) -> bool {
         self.documents
             .is_equivalent(&self.parent.family, one, other)
@@ -215,7 +223,11 @@ impl<'d> ParentProgress<'d> {
         if child.is_some_and(lookup::is_open) {
             return Status::Open;
         }
-        if !self.lacks(family, base, wanted) {
+        let is_repeated = child.is_none()
+            && family.changes
+            && self.is_restart()
+            && self.revision(family, base).is_some();
+        if !self.lacks(family, base, wanted) && !is_repeated {
             return Status::Done;
         }
 

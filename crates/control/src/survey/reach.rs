@@ -50,6 +50,9 @@ pub struct FamilyReach {
     pub changed: u64,
     /// Those whose build lacks a component of the new config.
     pub lacking: u64,
+    /// Agents that run a config from after the backup that was restored.
+    #[serde(default)]
+    pub in_conflict: u64,
     /// Agents, connected or not, that would lose processors or metric readers which a local file gives them.
     pub losing: u64,
     /// What one of those would lose.
@@ -96,6 +99,7 @@ impl FamilyReach {
             *self.changed_by_role.entry(role).or_default() += agents;
         }
         self.lacking += other.lacking;
+        self.in_conflict += other.in_conflict;
         self.losing += other.losing;
         self.native += other.native;
         if self.loss.is_empty() {
@@ -369,6 +373,17 @@ fn count(
             return Some((
                 Cause::Pinned,
                 format!("it is pinned to revision {}", pin.revision.0),
+            ));
+        }
+        if row
+            .last_full_report()
+            .conflict
+            .is_some_and(|it| it != target.delivery && !target.rows.contains(&it))
+        {
+            reach.in_conflict += 1;
+            return Some((
+                Cause::NotApplied,
+                "it is in conflict since a restore".to_owned(),
             ));
         }
         if !target.rows.is_empty()

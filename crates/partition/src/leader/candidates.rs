@@ -85,6 +85,9 @@ pub struct Candidate {
     pub ahead: bool,
     /// A pin holds it at another revision. It is a member, but never a canary.
     pub pinned: bool,
+    /// After a restore, it runs a config that the backup lacks, and that is not the target. It gets no offer.
+    #[serde(default)]
+    pub is_in_conflict: bool,
     /// Its previous owner, if the rollout would move it from another family or role.
     pub taken_from: Option<(String, String)>,
     /// `None` if its role names no collector version.
@@ -235,7 +238,11 @@ impl Selection<'_> {
             candidate.need = Some(Need::NotAccepted);
         }
         candidate.refuses = refuses(row, role, target, candidate.need.as_ref());
-        candidate.sound &= !candidate.refuses;
+        candidate.is_in_conflict = row
+            .last_full_report()
+            .conflict
+            .is_some_and(|it| it != target);
+        candidate.sound &= !candidate.refuses && !candidate.is_in_conflict;
         candidate.taken_from = taken_from.map(|(family, role)| (family.into(), role.into()));
         candidate.unchanged = taken_from.is_none()
             && candidate.returns_to.is_none()
@@ -395,6 +402,7 @@ impl Candidate {
             owned,
             ahead: false,
             pinned: false,
+            is_in_conflict: false,
             taken_from: None,
             returns_to: None,
             new_token: None,

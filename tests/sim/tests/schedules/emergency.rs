@@ -3,6 +3,7 @@
 use control::controller::Verb;
 use control::leaks::Request;
 use control::ops;
+use fleet::desired_state::PinTarget;
 use proto::api;
 use proto::store::RolloutState::{
     AwaitingApproval, Completed, Halted, Paused, RolledBack, Running,
@@ -238,4 +239,47 @@ fn the_report_counts_the_collectors_that_do_not_mask_yet() {
             "{verdict:?}"
         );
     });
+}
+
+#[test]
+fn a_restart_of_the_overlay_masks_the_agents_of_a_pin_that_has_ended() {
+    for is_held in [false, true] {
+        run(9, async |world| {
+            let cx = &world.company.cx.clone();
+            if is_held {
+                hold(world).await;
+            }
+            let request = api::SetPinRequest {
+                name: "all".to_owned(),
+                family: "app-1".to_owned(),
+                selector: "app = app-1".to_owned(),
+                reason: "a test".to_owned(),
+                until_ms: sim::time::wall_ms() + 3_600_000,
+                ..Default::default()
+            };
+            let target = PinTarget::Selected(request.selector.parse().unwrap());
+            ops::pins::set(cx, &request, &target, "operator", |_, _| None)
+                .await
+                .unwrap();
+            world.mask("[email]").await.unwrap();
+            assert_eq!(unmasked(world), 4);
+
+            let request = api::RemovePinRequest {
+                name: "all".to_owned(),
+                ..Default::default()
+            };
+            ops::pins::remove(cx, &request, "operator").await.unwrap();
+            world.pass(4).await;
+            world.mask("[email]").await.unwrap();
+            world.pass(20).await;
+
+            let canary = if is_held { "r1*" } else { "logs*" };
+            assert_eq!(world.runs(1), ["logs*", "logs*", "logs*", canary]);
+            if is_held {
+                promote(world, "app-1").await.unwrap();
+                world.finish("app-1", Completed).await.unwrap();
+                assert_eq!(world.runs(1), ["r1*"; 4]);
+            }
+        });
+    }
 }

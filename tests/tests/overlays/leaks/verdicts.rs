@@ -103,6 +103,30 @@ async fn a_held_canary_is_masked_just_after_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn agents_in_conflict_after_a_restore_are_named_and_hold_no_masking_up() {
+    let mut scene = scene(&[]).await;
+    let backup = back_up(&scene);
+    scene.apply(&web("second"));
+    complete(&scene, "web").await;
+    restore(&mut scene, &backup);
+    until(&scene, "agents count --state conflict", "3").await;
+
+    scene.apply(&sensitive("mask", ""));
+    expect(
+        &scene,
+        &format!("preview {SENSITIVE}"),
+        0,
+        "muster agents retry",
+    );
+    complete(&scene, SENSITIVE).await;
+    until(&scene, "leaks", "3 collectors can export without masking").await;
+    assert_eq!(agents_with(&scene, "second"), 3);
+
+    expect(&scene, "agents retry -l role=agent --yes", 0, "3 agents");
+    until(&scene, "leaks --since 3s", "Protected: 3 collectors").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_loses_a_leak_is_unknown_and_named() {
     let mut scene = masked().await;
     let backup = back_up(&scene);

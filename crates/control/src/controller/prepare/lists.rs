@@ -115,11 +115,11 @@ fn foreign(candidates: &[Vec<Candidate>], family: &str) -> BTreeSet<Uid> {
         .collect()
 }
 
-/// Only a team's own rollout, with its preview and approvals, takes agents from another family. Pinned agents are
-/// exceptions in the overlay's certificate: as members, a family of them would halt every family.
+/// Only a team's own rollout, with its preview and approvals, takes agents from another family. Agents that are pinned or in
+/// conflict are exceptions in the overlay's certificate: as members, a family of them would halt every family.
 fn is_for_overlay(candidate: &Candidate, family: &str) -> bool {
     let from = candidate.taken_from.as_ref();
-    !candidate.pinned && from.is_none_or(|(from, _)| from == family)
+    !candidate.pinned && !candidate.is_in_conflict && from.is_none_or(|(from, _)| from == family)
 }
 
 /// Describes a role that had agents in the preview and has none now. It would otherwise pass without a test.

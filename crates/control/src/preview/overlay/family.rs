@@ -92,15 +92,17 @@ impl PreviewedFamily {
         Some((self.stored.family.clone(), self.revision.clone()?))
     }
 
-    pub fn count(&mut self, documents: &Documents, reach: &survey::Reach, back: bool) {
+    pub fn count(&mut self, progress: &ParentProgress<'_>, reach: &survey::Reach) {
+        let (documents, back) = (progress.documents, progress.parent.back);
         let name = &self.stored.family;
         let (Some(counts), Some(revision)) = (reach.families.get(name), &self.revision) else {
             return;
         };
         (self.shown.agents, self.shown.changed) = (counts.agents, counts.changed);
         self.stored.agents = counts.agents;
-        self.stored.changes =
-            counts.changed > 0 && counts.agents > counts.lacking && !self.shown.roles.is_empty();
+        self.stored.changes = counts.changed > 0
+            && counts.agents > counts.lacking
+            && (!self.shown.roles.is_empty() || progress.is_restart());
         if !back && !self.shown.roles.is_empty() && self.shown.blocked.is_empty() {
             self.shown.blocked = fit::obstacle(documents, revision, counts).unwrap_or_default();
         }

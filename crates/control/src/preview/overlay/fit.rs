@@ -123,7 +123,7 @@ pub(super) fn warnings(
     revisions: &BTreeMap<String, store::Revision>,
     reach: &Reach,
 ) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let (mut findings, documents) = (Vec::new(), cx.control.read().clone());
     let all = reach.families.iter();
     let partly_able = all.filter(|(_, it)| it.lacking > 0 && it.changed > 0);
     if let Some(families) = named(partly_able.map(|(name, _)| name)) {
@@ -132,10 +132,17 @@ pub(super) fn warnings(
         )));
     }
 
+    let in_conflict = reach.families.iter().filter(|(_, it)| it.in_conflict > 0);
+    if let Some(families) = named(in_conflict.map(|(name, _)| name)) {
+        findings.push(warn(format!(
+            "agents of {families} run a config that the restored backup lacks: they get the overlay only after `muster agents retry`, which takes that config away"
+        )));
+    }
+
     if let Some(sensitive) = &overlay.sensitive {
         findings.extend(unreadable_sources(revisions).into_iter().map(warn));
         findings.extend(cost(overlay, reach));
-        findings.extend(new_telemetry(sensitive, revisions));
+        findings.extend(new_telemetry(overlay, sensitive, &documents, revisions));
         findings.extend(unverified(reach).map(warn));
     }
 
@@ -149,7 +156,6 @@ pub(super) fn warnings(
         )));
     }
 
-    let documents = cx.control.read().clone();
     findings.extend(drops::of_overlay(&documents, overlay, revisions));
     findings.extend(outdated(overlay));
     findings.extend(impossible_checks(cx, plan));
@@ -162,14 +168,18 @@ fn warn(message: String) -> Finding {
 
 /// Names the families that get their own metrics from the overlay.
 fn new_telemetry(
+    overlay: &Overlay,
     sensitive: &Sensitive,
+    documents: &Documents,
     revisions: &BTreeMap<String, store::Revision>,
 ) -> Option<Finding> {
     let has_telemetry = |revision: &store::Revision| {
         let mut roles = revision.roles.iter();
         roles.any(|it| partition::control::expects_metrics(revision, &it.name))
     };
-    let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
+    let without = revisions
+        .iter()
+        .filter(|(name, it)| documents.selects(overlay, name) && !has_telemetry(it));
     let families = named(without.map(|(name, _)| name))?;
 
     let interval = manifest::duration_text(sensitive.interval_ms.unwrap_or(DEFAULT_INTERVAL_MS));
@@ -307,6 +317,24 @@ fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
     })
 }
 
+/// Warns if this version leaves out families that the stable one masks.
+fn drops_families(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
+    let stable = documents.stable_number(&qualified(&overlay.name));
+    let stable = documents
+        .overlay(&overlay.name, stable)
+        .filter(|it| it.masking().is_some() && !overlay.is_removal())?;
+    let is_dropped = |name: &&String| {
+        documents.stable_revision(name).is_some()
+            && documents.selects(&stable, name)
+            && !documents.selects(overlay, name)
+    };
+
+    let families = named(documents.families.keys().filter(is_dropped))?;
+    Some(warn(format!(
+        "it stops masking {families}, whose agents count as exposed until the rollout completes"
+    )))
+}
+
 /// Agents that would get an overlay that counts, but would report no counts, or none for some pipeline.
 fn unverified(reach: &Reach) -> impl Iterator<Item = String> {
     let families = reach.families.iter().filter(|(_, it)| it.unverified > 0);
@@ -366,6 +394,7 @@ pub(super) fn unmasked(
 ) -> impl Iterator<Item = Finding> + use<> {
     ends_masking(documents, overlay)
         .into_iter()
+        .chain(drops_families(documents, overlay))
         .chain(exposed_starts(cx, overlay, revisions))
         .chain(lost_agents(cx, documents, overlay, revisions))
 }
