@@ -7,6 +7,7 @@ use partition::ledger::now_ms;
 use partition::runtime::{Instant, sleep, unblock};
 use partition::{chain, merge};
 use proto::store;
+use state::inventory::has_left_at;
 use tokio_util::sync::CancellationToken;
 
 use super::pacing::{CONCURRENCY, PAUSE_FACTOR};
@@ -95,7 +96,7 @@ async fn mark(cx: &Context, pods: &[Pod], how: Mark) {
 /// Leaves an agent alone that has returned meanwhile.
 async fn write(cx: &Context, pod: &Pod, how: Mark) {
     let change = |agent: &mut store::Agent| {
-        (agent.link_since_ms == pod.left_ms).then(|| {
+        has_left_at(agent, pod.left_ms).then(|| {
             let (since_ms, event, detail) = match how {
                 Mark::Vanished => (
                     &mut agent.vanished_since_ms,

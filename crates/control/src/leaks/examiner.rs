@@ -56,7 +56,7 @@ impl Examined<'_> {
         self.verdict.is_some_and(|it| it.gap == Some(Gap::Silent))
     }
 
-    /// Whether it was the last pod of a masked workload.
+    /// Whether it was among the last pods of a masked workload.
     pub fn has_vanished(&self) -> bool {
         self.verdict.is_some_and(|it| it.gap == Some(Gap::Vanished))
     }

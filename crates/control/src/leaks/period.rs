@@ -214,6 +214,7 @@ pub(super) fn describe(
         complete_ms: report
             .complete_s
             .unwrap_or(u64::MAX)
+            .min(report.unheard_s.unwrap_or(u64::MAX))
             .clamp(period.from_s, period.to_s)
             * 1000,
         last_match_ms: total.last_match_s * 1000,

@@ -3,6 +3,7 @@
 mod incidents;
 mod named;
 mod status;
+mod unheard;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,6 +80,13 @@ impl Query for Count {
             tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored counts");
             Report::missing(self.period, &self.request, u64::MAX)
         });
+        if self
+            .versions
+            .first()
+            .is_some_and(|it| it.masking().is_some())
+        {
+            report.unheard_s = reader.unheard_since_ms().map(|it| it / 1000);
+        }
         let mut stretches = incidents::Stretches::new();
         reader.add_named(&mut report, &mut stretches);
         match self.request.until_ms == 0 && !self.expected.is_empty() {

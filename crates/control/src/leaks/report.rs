@@ -38,6 +38,8 @@ pub struct Report {
     pub(super) partitions: u64,
     /// Counts for the time after this are still to arrive.
     pub(super) complete_s: Option<u64>,
+    /// Since then, some agent has not reported, and may yet turn out to be lost or to have vanished.
+    pub(super) unheard_s: Option<u64>,
     /// The gaps of whole partitions.
     pub(super) graded: Graded,
     /// When a partition did not record, oldest first. The agents' own time says whether that left a gap.
@@ -239,6 +241,7 @@ impl Report {
         }
         self.unrecorded_s += other.unrecorded_s;
         self.partitions += other.partitions;
+        self.unheard_s = self.unheard_s.into_iter().chain(other.unheard_s).min();
         self.complete_s = self.complete_s.into_iter().chain(other.complete_s).min();
         self
     }

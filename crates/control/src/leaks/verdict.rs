@@ -54,6 +54,7 @@ pub(super) fn add(
             allowed(documents, leaks, versions),
             Vec::from_iter(not_masked_yet(leaks).filter(|_| summary.masks)),
             apart(leaks, &summary, &total),
+            Vec::from_iter(unheard(leaks).filter(|_| request.ends_now)),
             interruptions(leaks, &summary),
         ]
         .concat(),
@@ -319,6 +320,19 @@ fn not_masked_yet(leaks: &Leaks) -> Option<VerdictNote> {
             format!("collectors that do not mask yet: {}", parts.join(", ")),
         )
     })
+}
+
+/// A certificate that ends now is never pending, so it says where it runs ahead of the agents' reports.
+fn unheard(leaks: &Leaks) -> Option<VerdictNote> {
+    let since_s = leaks
+        .report
+        .unheard_s
+        .filter(|it| Some(*it) < leaks.report.complete_s)?;
+    let text = format!(
+        "the time since {}, for collectors that have not reported since",
+        clock(since_s)
+    );
+    Some(note("not covered", text))
 }
 
 /// The time that the verdict makes no claim about.

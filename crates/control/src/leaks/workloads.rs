@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::protection::roster::lasting_workload;
-use fleet::protection::workload::Departures;
-use itertools::Itertools;
+use fleet::protection::workload::{Departures, REPLACEMENT_MS};
 use partition::Partition;
 use partition::client::Query;
 use partition::control::Documents;
@@ -35,7 +34,7 @@ impl Pod {
         Pod {
             partition: 0,
             uid: row.uid,
-            left_ms: row.link_since_ms,
+            left_ms: row.left_ms(),
         }
     }
 }
@@ -47,6 +46,8 @@ struct Workload {
     partition: usize,
     family: String,
     marked: Vec<Pod>,
+    /// Some pod has said goodbye, and has no mark.
+    has_unmarked: bool,
 }
 
 impl Workload {
@@ -56,6 +57,7 @@ impl Workload {
         }
         self.departures = self.departures.join(other.departures);
         self.marked.extend(other.marked);
+        self.has_unmarked |= other.has_unmarked;
     }
 
     /// When the first overlay that masks its family began to roll out, unless the workload had left by then.
@@ -77,15 +79,15 @@ impl Workload {
             .filter(|it| *it <= self.departures.goodbye_ms)
     }
 
-    /// The pods that left with the change that removed it.
-    fn last_pods(&self, cx: &Context, documents: &Documents, name: String) -> Vec<Pod> {
+    /// The pods that left with the change that removed it, and are not marked yet.
+    fn last_pods(&self, cx: &Context, name: String, masked_since_ms: u64) -> Vec<Pod> {
         let mut pods = PodsOf::Workload(name).read(cx);
         let began_ms = self
             .departures
             .began_ms(pods.iter().map(|it| it.left_ms).collect());
-        let since_ms = began_ms.max(self.masked_since_ms(documents).unwrap_or(0));
+        let marked = BTreeSet::from_iter(self.marked.iter().map(|it| it.uid));
 
-        pods.retain(|it| it.left_ms >= since_ms);
+        pods.retain(|it| it.left_ms >= began_ms.max(masked_since_ms) && !marked.contains(&it.uid));
         pods
     }
 }
@@ -110,10 +112,13 @@ pub(crate) fn changes(cx: &Context) -> Changes {
         }
     }
     let documents = cx.control.read().clone();
-    all.retain(|_, it| {
-        !it.marked.is_empty()
-            || it.departures.has_vanished(now_ms()) && it.masked_since_ms(&documents).is_some()
-    });
+    let missed = all
+        .iter()
+        .filter(|(_, it)| it.departures.has_vanished(now_ms()) && it.has_unmarked);
+    let masked_since_ms = BTreeMap::from_iter(
+        missed.filter_map(|(name, it)| Some((name.clone(), it.masked_since_ms(&documents)?))),
+    );
+    all.retain(|name, it| !it.marked.is_empty() || masked_since_ms.contains_key(name));
     if all.is_empty() {
         return Changes::default();
     }
@@ -136,10 +141,11 @@ pub(crate) fn changes(cx: &Context) -> Changes {
     for (name, workload) in all {
         if running.contains(&name) {
             changes.replaced.extend(workload.marked);
-        } else if workload.marked.is_empty() && is_certain(&workload) {
+        } else if let Some(since_ms) = masked_since_ms.get(&name).filter(|_| is_certain(&workload))
+        {
             changes
                 .vanished
-                .extend(workload.last_pods(cx, &documents, name));
+                .extend(workload.last_pods(cx, name, *since_ms));
         }
     }
     changes
@@ -186,8 +192,8 @@ impl Query for PodsOf {
 
 fn can_be_missed(now_ms: u64) -> impl Fn(&&Row) -> bool {
     move |row| {
-        row.link != Link::Connected
-            && (row.link_since_ms + RECENT_MS >= now_ms || row.has_vanished())
+        (row.link != Link::Connected || row.is_stopping())
+            && (row.left_ms() + RECENT_MS >= now_ms || row.has_vanished())
             && !row.is_replaced()
             && !row.is_sdk()
             // The silence of a collector that an operator has stopped would look like a goodbye.
@@ -222,11 +228,12 @@ fn departure(row: &Row, lost_after_ms: u64) -> Workload {
 
     Workload {
         departures: Departures {
-            goodbye_ms: if said_goodbye { heard_ms } else { 0 },
+            goodbye_ms: if said_goodbye { row.left_ms() } else { 0 },
             silence_ms: if row.may_run_unseen() { heard_ms } else { 0 },
             joined_ms: row.first_seen_ms,
         },
         marked: Vec::from_iter(row.has_vanished().then(|| Pod::of(row))),
+        has_unmarked: said_goodbye && !row.has_vanished(),
         partition: 0,
         family: row.owner().map_or("", |it| it.0).to_owned(),
     }
@@ -242,15 +249,41 @@ impl Query for Running {
     type Reply = BTreeSet<String>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let columns = partition.index().read();
-        let workloads = columns
+        let (mut running, mut stopping) = (BTreeSet::new(), BTreeMap::new());
+        for row in partition
+            .index()
+            .read()
             .connected()
-            .filter(|it| !it.is_sdk())
-            .filter_map(lasting_workload);
-        workloads
-            .filter(|it| self.0.contains(it))
-            .unique()
-            .take(self.0.len())
-            .collect()
+            .filter(|it| !it.is_sdk() && !it.has_vanished())
+        {
+            match lasting_workload(row).filter(|it| self.0.contains(it)) {
+                Some(name) if row.is_stopping() => drop(stopping.insert(row.uid, name)),
+                name => running.extend(name),
+            }
+        }
+
+        // A Supervisor that outlives its collector goes on checking in. Half of the timeout is more than one interval.
+        let silent_before_ms = now_ms().saturating_sub(partition.lost_after_ms() / 2);
+        let seen_ms = partition.seen_ms(&Vec::from_iter(stopping.keys().copied()));
+        let alive = stopping
+            .into_values()
+            .zip(seen_ms)
+            .filter(|it| it.1 > silent_before_ms);
+        running.extend(alive.map(|it| it.0));
+        running
     }
+}
+
+/// While it is open whether a pod's workload has vanished: when that pod was last heard from.
+pub(super) fn undecided_since_ms(row: &Row, lost_after_ms: u64, now_ms: u64) -> Option<u64> {
+    /// The control leader's next pass, and the commit of its evidence.
+    const MARKING_MS: u64 = 15_000;
+
+    let decided_ms = match row.link {
+        Link::Left => row.link_since_ms + REPLACEMENT_MS + MARKING_MS,
+        _ => row.link_since_ms + MARKING_MS,
+    };
+    let is_open = row.link != Link::Connected && now_ms < decided_ms && can_be_missed(now_ms)(&row);
+    (is_open && lasting_workload(row).is_some())
+        .then(|| row.heard_ms(lost_after_ms).min(row.left_ms()))
 }

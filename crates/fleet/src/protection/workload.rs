@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 /// How long the replacement of a workload's only pod may take to connect.
-const REPLACEMENT_MS: u64 = 30_000;
+pub const REPLACEMENT_MS: u64 = 30_000;
 /// A pod that falls silent this soon after the last goodbye was killed by the same change.
 const KILLED_MS: u64 = 60_000;
 /// The longest step of a rolling update. It is the default progress deadline of a Deployment.

@@ -195,6 +195,11 @@ impl Watch {
 
         let is_worse = self.verdict.is_none_or(is_masked) && !verdict.is_none_or(is_masked);
         let ended = match started_ms {
+            // Whatever was recorded since the pod's goodbye was about a collector that no longer ran.
+            Some(left_ms) if verdict.is_some_and(|it| it.gap == Some(Gap::Vanished)) => {
+                self.until_ms = self.until_ms.min(left_ms);
+                None
+            }
             None if is_worse && self.gone_ms == u64::MAX => None,
             Some(started_ms) if is_worse => {
                 let is_incident = verdict.is_some_and(|it| it.protection.is_incident());

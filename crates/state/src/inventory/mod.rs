@@ -39,7 +39,9 @@ pub use record::{
     overlap, owner, ownership, previous_owner, reported, resolved, reverted, runs_local_files,
     state, state_name, store_key, stored_overlap, stored_state, stored_state_name,
 };
-pub use row::{Delivery, NAME_KEYS, Row, RowFields, Shape, SharedFields, effective_key};
+pub use row::{
+    Delivery, NAME_KEYS, Row, RowFields, Shape, SharedFields, effective_key, has_left_at,
+};
 pub use watched::Watched;
 
 use crate::Rising;

@@ -1,5 +1,7 @@
 //! An agent in the column index: what decisions, filters and counts need.
 
+mod absence;
+
 use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -17,6 +19,8 @@ use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
+
+pub use self::absence::has_left_at;
 
 use super::Interner;
 use super::accounts::Accounting;
@@ -290,10 +294,8 @@ impl Row {
                 .map(|it| (it.rollout.clone(), it.until_ms)),
             leftover: leftover(agent),
             lost_config_ms: agent.lost_config.as_ref().map_or(0, |it| it.seen_ms),
-            is_replaced: agent.replaced_since_ms != 0
-                && agent.replaced_since_ms == agent.link_since_ms,
-            has_vanished: agent.vanished_since_ms != 0
-                && agent.vanished_since_ms == agent.link_since_ms,
+            is_replaced: has_left_at(agent, agent.replaced_since_ms),
+            has_vanished: has_left_at(agent, agent.vanished_since_ms),
         };
         let (shape, template) = interner.shape(facts);
         let shared = shared_fields(agent, facts, shape, heard_in, interner);
@@ -514,62 +516,6 @@ impl Row {
     /// An application with an OpAMP client, which runs no collector config.
     pub fn is_sdk(&self) -> bool {
         self.sdk
-    }
-
-    /// Whether its last health report is also what a Supervisor sends as it stops: unhealthy, with no error of the collector.
-    pub fn may_be_stopping(&self) -> bool {
-        !self.healthy && matches!(&*self.health_error, "" | "Supervisor is shutdown")
-    }
-
-    /// Whether its last health report says that its collector is stopping. Over HTTP a Supervisor sends no other goodbye.
-    pub fn has_reported_stop(&self) -> bool {
-        !self.healthy && matches!(&*self.health_status, "StatusStopping" | "StatusStopped")
-    }
-
-    /// Whether it is lost after it reported a stop without an error.
-    ///
-    /// A Supervisor also reports a stop when it restarts its collector for a config. That stop does not count, because
-    /// the new collector may have killed the pod, or may still be running.
-    pub fn has_stopped_cleanly(&self) -> bool {
-        self.link == Link::Lost
-            && self.has_reported_stop()
-            && self.may_be_stopping()
-            && !self.is_between_collectors()
-    }
-
-    /// Whether it is applying a config, and no collector has reported that config yet.
-    fn is_between_collectors(&self) -> bool {
-        let is_applying = matches!(self.reported, Some((_, Reported::Applying)));
-        is_applying && !self.delivery.as_deref().is_some_and(Delivery::is_effective)
-    }
-
-    /// Whether it is lost, and its collector may still run: it reported no stop, and no agent has taken its place.
-    pub fn may_run_unseen(&self) -> bool {
-        self.link == Link::Lost && !self.has_stopped_cleanly() && !self.is_replaced()
-    }
-
-    /// Whether it is absent, and has reported that its collector stops.
-    pub fn has_said_goodbye(&self) -> bool {
-        self.link == Link::Left || self.has_stopped_cleanly()
-    }
-
-    /// Whether its present absence is explained: another agent has its place, or an operator has retired its workload.
-    pub fn is_replaced(&self) -> bool {
-        self.exceptions.as_ref().is_some_and(|it| it.is_replaced)
-    }
-
-    /// When an absent agent was last heard from, if one is lost after this long.
-    pub fn heard_ms(&self, lost_after_ms: u64) -> u64 {
-        match self.link {
-            Link::Lost => self.link_since_ms.saturating_sub(lost_after_ms),
-            _ => self.link_since_ms,
-        }
-    }
-
-    /// Whether it was the last pod of its workload, and none has come since.
-    pub fn has_vanished(&self) -> bool {
-        let is_marked = self.exceptions.as_ref().is_some_and(|it| it.has_vanished);
-        is_marked && self.link != Link::Connected && !self.is_replaced()
     }
 
     /// When it last started without the config that it had applied; 0 if never.

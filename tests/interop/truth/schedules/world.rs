@@ -26,6 +26,8 @@ use crate::truth::{link, operator, protection};
 pub const OVERLAY: &str = "overlay/pii";
 pub const HOSTS: [usize; 4] = [0, 1, FIRST_POD, FIRST_POD + 1];
 
+const POLLING_POD: usize = FIRST_POD + 1;
+
 /// A Supervisor logs this each time.
 const CONNECTED: &str = "Connected to the OpAMP server";
 
@@ -171,7 +173,8 @@ impl World {
 
         let mut route = link::Link::to(self.site.server.opamp);
         route.connect();
-        let endpoint = &format!("ws://{}/v1/opamp", route.address);
+        let scheme = if number == POLLING_POD { "http" } else { "ws" };
+        let endpoint = &format!("{scheme}://{}/v1/opamp", route.address);
         let env = vec![
             ("METRICS_PORT", free_address().port().to_string()),
             ("AGENT_NAME", name.clone()),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use control::Context;
 use control::leaks::{self, Leaks, Request};
+use partition::client::Located;
 use partition::control::Control;
 use partition::runtime::{Instant, every};
 use partition::testing::{MemoryLog, standalone};
@@ -203,8 +204,12 @@ impl Company {
     pub async fn lose(&mut self, at: usize) {
         self.hosts[at].is_reachable = false;
         let host = &self.hosts[at];
-        let client = self.cx.client(self.partition_of(host));
-        let lost = client.change(host.uid, vec![], |it| {
+        self.mark_lost((self.partition_of(host), host.uid)).await;
+    }
+
+    pub async fn mark_lost(&self, (partition, uid): Located) {
+        let client = self.cx.client(partition);
+        let lost = client.change(uid, vec![], |it| {
             state::partition::liveness::link(it, Link::Lost, "silent", wall_ms())
         });
         // A pod can end before it has registered.

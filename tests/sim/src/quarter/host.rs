@@ -1,4 +1,4 @@
-//! A Supervisor with a WebSocket, and its collector. It processes no data.
+//! A Supervisor and its collector. It processes no data.
 
 use otelconfig::read::merge::{order, over};
 use otelconfig::value::{Map, Value};
@@ -43,6 +43,8 @@ pub struct Host {
     /// What a build of the native engine adds to the effective config.
     pub matchers: Option<i64>,
     pub is_pod: bool,
+    /// It polls over HTTP, so its only goodbye is the status of its collector.
+    pub polls: bool,
     number: usize,
     local: Map,
     /// Of its collector. The config is empty while it has nothing to run.
@@ -70,6 +72,7 @@ impl Host {
             matchers: None,
             number,
             is_pod,
+            polls: false,
             local: Map::new(),
             effective: String::new(),
             counter: None,
@@ -169,7 +172,7 @@ impl Host {
             instance_uid: self.uid.as_bytes().to_vec().into(),
             sequence_num: self.messages,
             capabilities: CAPABILITIES,
-            agent_disconnect: says_goodbye.then(Default::default),
+            agent_disconnect: (says_goodbye && !self.polls).then(Default::default),
             ..Default::default()
         };
         if std::mem::take(&mut self.has_news) {
@@ -192,13 +195,26 @@ impl Host {
             });
         }
 
+        if says_goodbye && self.polls {
+            message.health = Some(ComponentHealth {
+                status: "StatusStopping".to_owned(),
+                start_time_unix_nano: self.started_ms * 1_000_000,
+                ..Default::default()
+            });
+        }
+
         self.messages += 1;
         Report {
             instance_uid: message.instance_uid.clone(),
             message: Some(Box::new(message)),
             digest: partition::runtime::new_uuid().to_vec().into(),
             session: self.session.take(),
-            transport: Transport::Websocket.into(),
+            transport: if self.polls {
+                Transport::Http
+            } else {
+                Transport::Websocket
+            }
+            .into(),
             connection: self.number as u64 + 1,
             gateway: GATEWAY.to_owned(),
             ..Default::default()

@@ -50,7 +50,7 @@ fn a_workload_that_vanishes_is_unknown_from_its_goodbye_until_it_returns() {
         let since_ms = masked(world).await;
         let left_ms = wall_ms();
         happen(world, "roll a chart back", 1).await;
-        world.pass(44 - ROLLING_STEP_S).await;
+        world.pass(58 - ROLLING_STEP_S).await;
         assert_eq!(
             headline(world),
             "Unknown: all pods of prod/otel/agent-1 have left, and none has replaced them"
@@ -83,14 +83,77 @@ fn a_workload_that_vanishes_is_unknown_from_its_goodbye_until_it_returns() {
 }
 
 #[test]
+fn a_new_pattern_before_a_workload_is_missed_does_not_shorten_its_unknown_time() {
+    run(16, async |world| {
+        let since_ms = masked(world).await;
+        happen(world, "roll a chart back", 2).await;
+        world.pass(20).await;
+        world.start_masking("[email, card]").await.unwrap();
+        world.pass(150).await;
+        judge::period(world, since_ms..wall_ms() - 10_000, false).unwrap();
+    });
+}
+
+#[test]
+fn pods_whose_collectors_were_stopped_are_missed_or_assumed() {
+    run(17, async |world| {
+        let since_ms = masked(world).await;
+        let pods = [6, 9, 8, 11].map(|it| world.located(it));
+        ops::agents::stop_or_start(&world.company.cx, &pods, &Default::default(), "operator").await;
+        world.pass(10).await;
+
+        for family in [0, 2] {
+            happen(world, "roll a chart back", family).await;
+        }
+        world.pass(150).await;
+        judge::period(world, since_ms..wall_ms() - 10_000, false).unwrap();
+    });
+}
+
+#[test]
+fn no_period_is_complete_while_a_workload_or_a_host_may_yet_be_missed() {
+    for (operation, host, later) in [
+        ("roll a chart back", 0, "Unknown"),
+        ("roll a chart back", 2, "Unknown"),
+        ("cut a link", 1, "Protected"),
+    ] {
+        run(15, async |world| {
+            let since_ms = masked(world).await;
+            happen(world, operation, host).await;
+            world.pass(6).await;
+            let period_ms = since_ms..wall_ms();
+
+            for _ in 0..60 {
+                world.pass(2).await;
+                let signed = statement(world, period_ms.clone());
+                let is_assumed = signed.answers().iter().any(|it| it.0 == "Assumed");
+                let is_pending = !signed.verdict.unwrap().incomplete.is_empty();
+                assert!(
+                    is_pending || is_assumed || signed.headline.starts_with("Unknown"),
+                    "{operation} {host}: {}",
+                    signed.headline
+                );
+            }
+
+            let signed = statement(world, period_ms);
+            assert!(
+                signed.headline.starts_with(later) && signed.complete_to == signed.to,
+                "{operation} {host}: {}",
+                signed.headline
+            );
+        });
+    }
+}
+
+#[test]
 fn the_exposure_of_a_workload_that_vanishes_ends_with_its_goodbye() {
     run(1, async |world| {
         let since_ms = masked(world).await;
-        for pod in [7, 10] {
+        for pod in [6, 9] {
             happen(world, "export the log", pod).await;
         }
         world.pass(10).await;
-        happen(world, "roll a chart back", 1).await;
+        happen(world, "roll a chart back", 0).await;
         let left_ms = wall_ms() - ROLLING_STEP_S * 1000;
         world.pass(50).await;
 
@@ -110,14 +173,12 @@ fn the_exposure_of_a_workload_that_vanishes_ends_with_its_goodbye() {
 fn a_drained_node_changes_no_verdict_and_a_retired_family_ends_the_unknown_time() {
     run(2, async |world| {
         let since_ms = masked(world).await;
-        world.company.stop(7).await;
-        world.links[7] = Link::Off;
+        world.stop_pod(7, Link::Off).await;
         world.pass(60).await;
         assert_eq!(incidents(world, since_ms), [""; 0]);
 
-        world.company.stop(10).await;
-        world.links[10] = Link::Off;
-        world.pass(44).await;
+        world.stop_pod(10, Link::Off).await;
+        world.pass(58).await;
         assert_eq!(
             incidents(world, since_ms),
             ["Unknown vanished: a pod a pod …"]
@@ -373,6 +434,25 @@ fn a_host_that_leaves_the_scope_is_named() {
             .company
             .apply(&MANIFESTS.replace("spec: {sensitive", "spec: {exclude: [app-1], sensitive"))
             .await;
+        let request = api::PreviewRequest {
+            family: "overlay/pii".to_owned(),
+            ..Default::default()
+        };
+        let plan = world.documents().plan("sim").unwrap();
+        let preview = control::preview::make(
+            &world.company.cx,
+            &request,
+            plan,
+            control::preview::Purpose::Show,
+        )
+        .unwrap();
+        let warnings = format!("{:?}", preview.shown.findings);
+        assert!(
+            warnings.contains("it stops masking family app-1,")
+                && !warnings.contains("`telemetry` in family app-1"),
+            "{warnings}"
+        );
+
         world.start("overlay/pii", "sim").await.unwrap();
         world
             .finish("overlay/pii", RolloutState::Completed)

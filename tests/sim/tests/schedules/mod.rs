@@ -65,10 +65,18 @@ async fn play(world: &mut World<'_>, seed: u64) -> Result<(), String> {
         world.pass(chance.pick(&[2, 2, 6, 12, 40])).await;
     }
     let until_ms = wall_ms();
-    world.pass(150).await;
+    // A certificate that is signed soon after its period must be right too, unless it says that it is incomplete.
+    let mut statements = Vec::new();
+    for seconds in [30, 40, 80] {
+        world.pass(seconds).await;
+        statements.push(judge::statement(world, since_ms..until_ms));
+    }
+    let last = statements.pop();
+    statements.retain(|it| it.complete_to == it.to);
 
     judge::rollouts(world)?;
-    judge::period(world, since_ms..until_ms, is_harmless)
+    let mut all = last.iter().chain(&statements);
+    all.try_for_each(|it| world.history.judge(it, since_ms..until_ms, is_harmless))
 }
 
 #[test]

@@ -259,13 +259,14 @@ pub async fn happen(world: &mut World<'_>, name: &str, host: usize) {
         "cut a link" if is_up => {
             world.company.hosts[host].is_reachable = false;
             world.links[host] = Link::Cut;
-            world.unnoticed_cuts.insert(host, wall_ms());
+            world.unnoticed.push((world.located(host), wall_ms()));
         }
         "mend a link" => {
             if let Some(cut) = world.links.iter().position(|it| *it == Link::Cut) {
                 world.company.hosts[cut].is_reachable = true;
                 world.links[cut] = Link::Up;
-                world.unnoticed_cuts.remove(&cut);
+                let agent = world.located(cut);
+                world.unnoticed.retain(|it| it.0 != agent);
             }
         }
         "restart Muster" => {
@@ -289,8 +290,7 @@ pub async fn happen(world: &mut World<'_>, name: &str, host: usize) {
                 .filter(|_| pods.iter().all(|it| world.links[*it] == Link::Up))
                 .collect::<Vec<_>>()
             {
-                world.company.stop(pod).await;
-                world.links[pod] = Link::Unmanaged;
+                world.stop_pod(pod, Link::Unmanaged).await;
                 world.pass(ROLLING_STEP_S).await;
             }
         }
@@ -304,8 +304,8 @@ async fn replace(world: &mut World<'_>, pod: usize) {
         |it: &usize| it % FAMILIES == pod % FAMILIES && world.links[*it] == Link::Unmanaged;
     let unmanaged = Vec::from_iter((FIRST_POD..HOSTS).filter(is_unmanaged));
     match world.links[pod] {
-        Link::Up => world.company.stop(pod).await,
-        _ if world.unnoticed_cuts.contains_key(&pod) => return,
+        Link::Up => world.stop_pod(pod, Link::Off).await,
+        Link::Cut if world.unnoticed.iter().any(|it| it.0 == world.located(pod)) => return,
         _ => {}
     }
 

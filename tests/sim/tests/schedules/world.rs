@@ -1,6 +1,6 @@
 //! Three families of hosts and pods, with a record of what each collector really did.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use control::documents::lookup;
 use control::ops::{self, Caller};
@@ -44,8 +44,8 @@ pub struct World<'c> {
     pub history: History,
     /// By uid, each release that it has run, and whether with masking.
     pub ran: BTreeSet<(String, String, bool)>,
-    /// When each host was cut off that the server does not know to be lost yet.
-    pub unnoticed_cuts: BTreeMap<usize, u64>,
+    /// The silent agents that the server does not know to be lost yet, and since when.
+    pub unnoticed: Vec<(Located, u64)>,
     releases: u64,
     /// Each host's agent and config when it was last seen, and whether that leaks.
     last_configs: [(Option<Uid>, String, bool); HOSTS],
@@ -61,7 +61,7 @@ pub fn run<T: Send>(seed: u64, story: impl AsyncFnOnce(&mut World<'_>) -> T) -> 
             backups: vec![],
             history: History::default(),
             ran: BTreeSet::new(),
-            unnoticed_cuts: BTreeMap::new(),
+            unnoticed: vec![],
             releases: 0,
             last_configs: Default::default(),
         };
@@ -80,6 +80,8 @@ pub fn run<T: Send>(seed: u64, story: impl AsyncFnOnce(&mut World<'_>) -> T) -> 
 pub fn new_host(number: usize) -> Host {
     let mut host = Host::new(number, number >= FIRST_POD);
     host.family = number % FAMILIES;
+    // The pods of app-0 have WebSockets, those of app-2 poll, and app-1 has one of each.
+    host.polls = [8, 10, 11].contains(&number);
     host
 }
 
@@ -152,6 +154,15 @@ impl World<'_> {
         all
     }
 
+    /// Stops a pod for good. One that polls is lost afterwards.
+    pub async fn stop_pod(&mut self, pod: usize, then: Link) {
+        self.company.stop(pod).await;
+        self.links[pod] = then;
+        if self.company.hosts[pod].polls {
+            self.unnoticed.push((self.located(pod), wall_ms()));
+        }
+    }
+
     pub async fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds.div_ceil(2) {
             self.notice_silences().await;
@@ -163,9 +174,9 @@ impl World<'_> {
 
     async fn notice_silences(&mut self) {
         let lost_after_ms = self.company.partitions[0].lost_after_ms();
-        let is_lost = |_: &usize, since_ms: &mut u64| wall_ms() >= *since_ms + lost_after_ms;
-        for (host, _) in Vec::from_iter(self.unnoticed_cuts.extract_if(.., is_lost)) {
-            self.company.lose(host).await;
+        let is_lost = |(_, since_ms): &mut (Located, u64)| wall_ms() >= *since_ms + lost_after_ms;
+        for (agent, _) in Vec::from_iter(self.unnoticed.extract_if(.., is_lost)) {
+            self.company.mark_lost(agent).await;
         }
     }
 

@@ -74,6 +74,8 @@ struct Tracked {
     listed: Box<[Arc<Listing>]>,
     /// The end of the last protected time that this leader has recorded.
     protected_until_ms: u64,
+    /// The end of the last export with counts that this leader has seen. Exports are more frequent than heartbeats.
+    exported_ms: u64,
     /// Of its collector, as it has reported.
     started_ms: u64,
     /// Its watch begins with its first collector.

@@ -142,20 +142,20 @@ impl Tracker {
         if examined.has_vanished() {
             agent.watch.connect(None, self.now_ms);
         }
-        agent.said_goodbye = row.has_said_goodbye();
+        agent.said_goodbye = row.link != Link::Connected && row.has_said_goodbye();
 
         let opened_ms = agent.watch.open_since_ms();
         let before = agent.watch.verdict();
         let offered_ms = self.follow_start(partition, row, &scoped, &mut agent);
         let since_ms = match examined.has_vanished() {
-            true => row.heard_ms(partition.lost_after_ms()),
+            true => row.left_ms(),
             false => offered_ms.unwrap_or(started_ms),
         };
         self.follow_config(row, &examined, &mut agent, since_ms);
         agent.group = group;
         agent.is_forgotten = false;
         Self::follow_absence(partition, row, &examined, &mut agent, self.now_ms);
-        self.list(partition, row, &examined, &mut agent, opened_ms);
+        self.list(partition, row, (&scoped, &examined), &mut agent, opened_ms);
 
         // A new gap is committed with this pass.
         if agent.watch.verdict() != before
@@ -330,6 +330,7 @@ impl Tracker {
             effective: Arc::default(),
             counter: 0,
             protected_until_ms: 0,
+            exported_ms: 0,
             lost_config_ms: self.stored_ms.max(self.first_ms),
             listed: Box::default(),
             started_ms: row.started_ms,

@@ -95,6 +95,10 @@ impl Tracker {
                 self.add(uid, &mut agent, stretch, counter);
             }
         }
+        // A new process may have another config, which its agent has yet to report.
+        if step.is_some() && !export.is_first {
+            agent.exported_ms = agent.exported_ms.max(export.to_ms);
+        }
         self.agents.insert(uid, agent);
         let Some(latest) = step.or(totals) else {
             return Ok(());

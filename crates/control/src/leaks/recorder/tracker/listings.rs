@@ -1,6 +1,7 @@
 //! Decides under which names an agent is on the roster, and whether Muster knows its time or assumes it.
 
 use fleet::protection::Compliance;
+use fleet::protection::roster::lasting_workload;
 use partition::Partition;
 use proto::store::{Link, Standing};
 use state::inventory::Row;
@@ -10,6 +11,7 @@ use super::{Tracked, Tracker};
 use crate::leaks::examiner::Examined;
 use crate::leaks::matches;
 use crate::leaks::recorder::roster::Listing;
+use crate::survey::scope;
 
 impl Tracked {
     pub(super) fn standing(&self) -> Option<Standing> {
@@ -23,7 +25,7 @@ impl Tracker {
         &mut self,
         partition: &Partition,
         row: &Row,
-        examined: &Examined<'_>,
+        (scoped, examined): (&scope::Agent<'_>, &Examined<'_>),
         agent: &mut Tracked,
         opened_ms: Option<u64>,
     ) {
@@ -39,7 +41,7 @@ impl Tracker {
 
         // An agent can come and go between two passes.
         let is_new = agent.listed.is_empty();
-        let is_connected = row.link == Link::Connected;
+        let is_connected = row.link == Link::Connected && !row.has_vanished();
         if is_connected || is_new && opened_ms.is_some_and(|it| it < row.link_since_ms) {
             let wanted = listings(row, agent, is_in_scope.then_some(Standing::Reported));
             let mut since_ms = opened_ms.filter(|_| is_new).unwrap_or(self.now_ms);
@@ -55,11 +57,19 @@ impl Tracker {
         }
 
         if !is_connected {
-            let is_assumed = is_in_scope && row.may_run_unseen();
+            // A pod whose collector was stopped has no stop to report, so over HTTP it leaves unnoticed.
+            let is_stopped_pod = row.stopped
+                && row.link == Link::Lost
+                && scoped.is_subject_to(0)
+                && lasting_workload(row).is_some();
+            let is_assumed = is_in_scope && row.may_run_unseen() || is_stopped_pod;
             let at_ms = match agent.standing() {
                 Some(Standing::Assumed | Standing::LeftScope) => self.now_ms,
-                _ if is_assumed => row.heard_ms(partition.lost_after_ms()).max(self.first_ms),
-                _ => row.link_since_ms,
+                _ if is_assumed => row
+                    .heard_ms(partition.lost_after_ms())
+                    .max(agent.exported_ms)
+                    .max(self.first_ms),
+                _ => row.left_ms(),
             };
             let wanted = listings(row, agent, is_assumed.then_some(Standing::Assumed));
             self.roster.update(&mut agent.listed, wanted, at_ms);
