@@ -79,7 +79,7 @@ func assertSpellings(t *testing.T, cfg *Config, rows map[string]string) {
 
 func TestSpellingsOfTheReadme(t *testing.T) {
 	rows := spellings(read(t, "README.md"))
-	require.Len(t, rows, 54)
+	require.Len(t, rows, 56)
 	assertSpellings(t, readmeConfig(t), rows)
 }
 
