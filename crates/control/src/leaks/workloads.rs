@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::protection::roster::lasting_workload;
 use fleet::protection::workload::{Departures, REPLACEMENT_MS};
+use otelconfig::add::overlay::Overlay;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::Documents;
@@ -15,7 +16,7 @@ use state::inventory::Row;
 
 use super::versions;
 use crate::context::Context;
-use crate::survey::scope::{accepted_versions, runs_no_collector};
+use crate::survey::scope::{accepted_versions, is_out_of_reach, runs_no_collector};
 
 /// A workload that left longer ago is not found any more. One that was found stays marked.
 const RECENT_MS: u64 = 3_600_000;
@@ -42,9 +43,10 @@ impl Pod {
 #[derive(Default, Serialize, Deserialize)]
 struct Workload {
     departures: Departures,
-    /// Of the pod that said goodbye last. The family is empty if it had none.
+    /// Of the pod that said goodbye last.
     partition: usize,
-    family: String,
+    /// Of all its pods. One without a family has an empty name.
+    families: BTreeSet<String>,
     marked: Vec<Pod>,
     /// Some pod has said goodbye, and has no mark.
     has_unmarked: bool,
@@ -53,19 +55,27 @@ struct Workload {
 impl Workload {
     fn add(&mut self, other: Workload) {
         if other.departures.goodbye_ms > self.departures.goodbye_ms {
-            (self.partition, self.family) = (other.partition, other.family);
+            self.partition = other.partition;
         }
         self.departures = self.departures.join(other.departures);
+        self.families.extend(other.families);
         self.marked.extend(other.marked);
         self.has_unmarked |= other.has_unmarked;
     }
 
-    /// When the first overlay that masks its family began to roll out, unless the workload had left by then.
+    /// When the first overlay that masks one of its pods began to roll out, unless the workload had left by then.
     fn masked_since_ms(&self, documents: &Documents) -> Option<u64> {
+        // The pods of an inactive family are in scope like those without one, even if the overlay excludes that family.
+        let selects = |overlay: &Overlay| {
+            self.families.iter().any(|family| {
+                let is_active = documents.stable_revision(family).is_some();
+                documents.selects(overlay, family) || is_out_of_reach(overlay, is_active)
+            })
+        };
         let masks = |name: &&String| {
             let accepted = accepted_versions(documents, name).into_iter();
             let mut overlays = accepted.filter_map(|it| documents.overlay(name, it));
-            overlays.any(|it| it.masking().is_some() && documents.selects(&it, &self.family))
+            overlays.any(|it| it.masking().is_some() && selects(&it))
         };
 
         let rollouts = documents
@@ -235,7 +245,7 @@ fn departure(row: &Row, lost_after_ms: u64) -> Workload {
         marked: Vec::from_iter(row.has_vanished().then(|| Pod::of(row))),
         has_unmarked: said_goodbye && !row.has_vanished(),
         partition: 0,
-        family: row.owner().map_or("", |it| it.0).to_owned(),
+        families: [row.owner().map_or("", |it| it.0).to_owned()].into(),
     }
 }
 

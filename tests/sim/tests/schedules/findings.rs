@@ -111,6 +111,51 @@ fn pods_whose_collectors_were_stopped_are_missed_or_assumed() {
 }
 
 #[test]
+fn a_workload_is_missed_if_any_of_its_pods_is_in_scope() {
+    for is_deactivated in [false, true] {
+        run(18, async |world| {
+            masked(world).await;
+            if is_deactivated {
+                ops::deletion::deactivate(&world.company.cx, "app-1", "", "", "operator")
+                    .await
+                    .unwrap();
+            } else {
+                let request = api::LabelAgentsRequest {
+                    set: [("app".to_owned(), "app-2".to_owned())].into(),
+                    ..Default::default()
+                };
+                let (cx, pod) = (&world.company.cx, [world.located(7)]);
+                ops::agents::label(cx, &pod, &request, &Operator, |_, _| None)
+                    .await
+                    .unwrap();
+                let selected = (&pod[..], ops::ownership::sync(cx).await.unwrap());
+                ops::agents::resolve(cx, selected, &Default::default(), &Operator, |_, _| None)
+                    .await
+                    .unwrap();
+            }
+            world.pass(10).await;
+            world
+                .company
+                .apply(&MANIFESTS.replace("spec: {sensitive", "spec: {exclude: [app-1], sensitive"))
+                .await;
+            world.start("overlay/pii", "sim").await.unwrap();
+            world
+                .finish("overlay/pii", RolloutState::Completed)
+                .await
+                .unwrap();
+
+            happen(world, "roll a chart back", 1).await;
+            world.pass(60).await;
+            let found = incidents(world, wall_ms() - 10_000);
+            assert!(
+                found.iter().any(|it| it.starts_with("Unknown vanished")),
+                "{is_deactivated}: {found:?}"
+            );
+        });
+    }
+}
+
+#[test]
 fn no_period_is_complete_while_a_workload_or_a_host_may_yet_be_missed() {
     for (operation, host, later) in [
         ("roll a chart back", 0, "Unknown"),
