@@ -284,7 +284,7 @@ impl Query for Running {
     }
 }
 
-/// While it is open whether a pod's workload has vanished: when that pod was last heard from.
+/// When an absent pod was last seen. `None` once the control leader has had time to decide whether its workload vanished.
 pub(super) fn undecided_since_ms(row: &Row, lost_after_ms: u64, now_ms: u64) -> Option<u64> {
     /// The control leader's next pass, and the commit of its evidence.
     const MARKING_MS: u64 = 15_000;

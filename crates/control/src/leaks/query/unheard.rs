@@ -1,4 +1,4 @@
-//! Finds the time that a later event could still turn into assumed or unknown time, so that nobody signs it as reported.
+//! Finds the recent time that could still become assumed or unknown. A period that includes it is incomplete.
 
 use proto::store::Link;
 
@@ -6,7 +6,7 @@ use super::Reader;
 use crate::leaks::workloads::undecided_since_ms;
 
 impl Reader<'_> {
-    /// The earliest time since which an agent has been silent without being lost, or a pod may be missed yet.
+    /// The oldest last report of any agent that is silent but not yet lost, or whose workload may have vanished.
     pub(super) fn unheard_since_ms(&self) -> Option<u64> {
         let (partition, request, now_ms) = (self.partition, &self.query.request, self.query.now_ms);
         let (snapshot, columns, usages) = (

@@ -44,7 +44,7 @@ impl Row {
         self.link == Link::Lost && !self.has_stopped_cleanly() && !self.is_replaced()
     }
 
-    /// Over HTTP, it counts as connected until it is lost.
+    /// Whether it has disconnected or reported a stop. After a stop over HTTP, its link stays connected until it is lost.
     pub fn has_said_goodbye(&self) -> bool {
         self.link == Link::Left || self.is_stopping()
     }
