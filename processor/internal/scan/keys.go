@@ -34,11 +34,21 @@ func newNames(globs []string) *names {
 	return &n
 }
 
+// beforeSeparator returns the layout of a separator after a matching name. A quote, a blank or a terminal colour, which ends
+// in m, can stand between them.
+func (n *names) beforeSeparator() layout {
+	var second class
+	for b := range second {
+		second[b] = !letter[b] || b == 'm' || n.endings[0][b] || n.endings[1][b] || n.endings[1][0]
+	}
+	return layout{-2: &second}
+}
+
 // mayEndAt rules out most keys before a separator without looking for their start.
 func (n *names) mayEndAt(text string, separator int) bool {
 	i := separator - 1
 	if at(text, i) == '"' {
-		i--
+		i = backslash.skipBack(text, i) - 1
 	}
 	last, previous := at(text, i), at(text, i-1)
 	return !letter[previous] || !alnum[last] || n.endings[0][last] && (n.endings[1][previous] || n.endings[1][0])

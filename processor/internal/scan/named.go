@@ -24,8 +24,9 @@ func (k maskedKeys) masks(name string) bool {
 }
 
 func (k maskedKeys) matchers() []matcher {
+	separators := []trigger{{anyByte, "=", anyByte}, {k.endings[0].with("\"' \t"), ":", anyByte}}
 	return []matcher{
-		{triggers: []trigger{{anyByte, "=", anyByte}, {k.endings[0].with("\"' \t"), ":", anyByte}}, find: k.findPair, widen: k.widenPair, raw: true},
+		{triggers: separators, around: k.beforeSeparator(), find: k.findPair, widen: k.widenPair, raw: true},
 		{triggers: []trigger{{oneOf("-"), "-", letter}}, find: k.findFlag, raw: true, startsInKey: true},
 		{triggers: []trigger{{oneOf("l"), "u", oneOf("e")}}, find: k.findNameAndValue, raw: true, startsInKey: true},
 		{triggers: []trigger{{oneOf("("), `"'\b`, anyByte}}, find: k.findTuple, raw: true},

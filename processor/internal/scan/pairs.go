@@ -27,7 +27,7 @@ func allowedValueOf(keys *names) matcher {
 		}
 		return valueAfter(text, separator, false)
 	}
-	return matcher{triggers: []trigger{{anyByte, "=", anyByte}, {oneOf("\"' \t"), ":", anyByte}}, find: find, raw: true}
+	return matcher{triggers: []trigger{{anyByte, "=", anyByte}, {oneOf("\"' \t"), ":", anyByte}}, around: keys.beforeSeparator(), find: find, raw: true}
 }
 
 // isBareColon reports whether the separator is a colon after a key without quotes.

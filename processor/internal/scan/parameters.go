@@ -9,11 +9,16 @@ import (
 var (
 	tokenParameter = matcher{triggers: []trigger{{letter.with("] "), "=", parameterByte.with(` "'\`)}}, find: findTokenParameter}
 	// It replaces tokenParameter from version 4 on, and also reads JSON and printed objects.
-	namedToken = matcher{triggers: []trigger{{letter.with(`] "'`), "=:", parameterByte.with(` "'\>`)}}, find: findNamedToken}
+	namedToken = matcher{
+		triggers: []trigger{{letter.with(`] "'`), "=:", parameterByte.with(` "'\>`)}},
+		around:   newNames(slices.Concat(tokenGlobs, queryNames)).beforeSeparator(),
+		find:     findNamedToken,
+	}
 
 	// A field with another of the tokenNames, such as method_signature, is often harmless.
 	tokenFields = newNames(withAnySeparator("*token", "*api key"))
-	tokenNames  = newNames(withAnySeparator("*token", "*api key", "*client secret", "*jwt", "*jsessionid", "*-signature", "*_signature"))
+	tokenGlobs  = withAnySeparator("*token", "*api key", "*client secret", "*jwt", "*jsessionid", "*-signature", "*_signature")
+	tokenNames  = newNames(tokenGlobs)
 	// Outside a query or a form, these name other things, such as a status or a Kubernetes Secret.
 	queryNames = []string{"auth", "code", "secret", "sig", "signature", "Signature"}
 	// The attribute url.query has no question mark.

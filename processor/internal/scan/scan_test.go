@@ -164,6 +164,16 @@ func BenchmarkLogs(b *testing.B) {
 	line := asJSON(b, strings.Repeat(strings.Join(clean, " "), 3))
 	benchmark(b, "clean", line)
 	benchmark(b, "matching", strings.Replace(line, "kept", planted[0], 1))
+
+	object := `{"level":"info","ts":"2026-03-04T10:11:12Z","msg":"order accepted","order":81723,"tenant":"blue","path":"/api/v1/orders"}`
+	frames := strings.Repeat("java.lang.IllegalStateException\n\tat com.example.Orders.accept(Orders.java:81)", 4)
+	benchmark(b, "text", "2026-03-04T10:11:12.000Z INFO [main] c.e.OrderService - order 81723 accepted for tenant blue in 12 ms")
+	benchmark(b, "access", `- - - [04/Mar/2026:10:11:12 +0000] "GET /orders?page=2&q=red%20shoes HTTP/1.1" 200 5123 "-" "Mozilla/5.0 (X11)"`)
+	benchmark(b, "JSON", object)
+	benchmark(b, "JSON in JSON", asJSON(b, object))
+	benchmark(b, "stack in JSON", asJSON(b, frames))
+	benchmark(b, "JSON in nginx", strings.ReplaceAll(object, `"`, `\x22`))
+	benchmark(b, "stack in rsyslog", strings.ReplaceAll(frames, "\n\t", "#012#011"))
 }
 
 func BenchmarkNearMatches(b *testing.B) {

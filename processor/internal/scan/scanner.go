@@ -138,14 +138,15 @@ func (s *Scanner) find(text string) []match {
 
 // matches returns them in any order.
 func (s *Scanner) matches(text string) []match {
-	if firstEscape(text) == len(text) {
+	written := reading{text: text, first: firstEscape(text)}
+	if written.first == len(text) {
 		return s.runAll(text)
 	}
 
-	found, seen := s.read(text, unambiguous)
+	found, seen := s.read(written, unambiguous)
 	// What only looks like an escape can be a part of a value, so both readings count.
 	if seen&ambiguous != 0 {
-		more, _ := s.read(text, unambiguous|ambiguous)
+		more, _ := s.read(written, unambiguous|ambiguous)
 		found = append(found, more...)
 	}
 	return found
@@ -157,8 +158,8 @@ func (s *Scanner) runAll(text string) []match {
 }
 
 // read returns the matches that a text has if these notations are escapes, and the notations that occur in it.
-func (s *Scanner) read(text string, escapes notations) ([]match, notations) {
-	raw, plain := readings(text, escapes)
+func (s *Scanner) read(written reading, escapes notations) ([]match, notations) {
+	raw, plain := readings(written, escapes)
 	var found []match
 	if len(plain.layers) == len(raw.layers) {
 		found = raw.restore(s.runAll(raw.text))
@@ -169,7 +170,7 @@ func (s *Scanner) read(text string, escapes notations) ([]match, notations) {
 
 	// In pin='a\x27b', only the value's own quote is escaped. It must not end the value.
 	if len(raw.layers) > 0 && slices.ContainsFunc(found, func(m match) bool { return m.isByPlace }) {
-		found = append(found, s.runMatchers(text, s.raw)...)
+		found = append(found, s.runMatchers(written.text, s.raw)...)
 	}
 	return found, plain.seen
 }

@@ -12,6 +12,8 @@ const (
 	escapeStarts = "\\%&#^\x1b\xef"
 	// An escape can itself be escaped, as in %2540 and \x5Cu0022. This limits how often.
 	maxLayers = 3
+	// Room for this many saves most texts the growth of their list.
+	usualEscapes = 16
 )
 
 var (
@@ -23,6 +25,8 @@ var (
 // reading is a text in which escapes have been rewritten, so that matchers need to know only one spelling.
 type reading struct {
 	text string
+	// No escape starts before this position.
+	first int
 	// For each rewriting, oldest first.
 	layers []shifts
 	// The notations of the escapes that were met, whether or not they were rewritten.
@@ -32,19 +36,20 @@ type reading struct {
 // shifts has the position after each rewritten escape, in the new text and in the old one.
 type shifts []shift
 
-type shift struct{ to, from int }
+// OTLP limits a text to 2 GB.
+type shift struct{ to, from int32 }
 
 // original returns the position in the text from which the reading was made.
 func (r *reading) original(i int) int {
 	for layer := len(r.layers) - 1; layer >= 0; layer-- {
 		moved := r.layers[layer]
-		n := sort.Search(len(moved), func(n int) bool { return moved[n].to > i })
+		n := sort.Search(len(moved), func(n int) bool { return int(moved[n].to) > i })
 		if n > 0 {
-			i += moved[n-1].from - moved[n-1].to
+			i += int(moved[n-1].from - moved[n-1].to)
 		}
 		// A position within a replacement that is longer than its escape stays within that escape.
 		if n < len(moved) {
-			i = min(i, moved[n].from)
+			i = min(i, int(moved[n].from))
 		}
 	}
 	return i
@@ -76,9 +81,8 @@ func unescape(text string) string {
 }
 
 // readings returns the text for the raw matchers, and the text for the others.
-func readings(text string, escapes notations) (raw, plain reading) {
-	raw = reading{text: text}
-	plain = raw
+func readings(written reading, escapes notations) (raw, plain reading) {
+	raw, plain = written, written
 	// Most texts have only escapes that the raw matchers know, and are done after one pass.
 	unusual := escapes &^ (minimalJSON | percent)
 	if plain.rewrite(escapes, decoded, unusual); plain.seen&unusual == 0 {
@@ -105,7 +109,7 @@ func (r *reading) rewriteLayer(wanted notations, to spelling, stop notations) (m
 	var out strings.Builder
 	var moved shifts
 
-	for i, next := firstEscape(text), 0; i < len(text); i = unescaped.skip(text, next) {
+	for i, next := unescaped.skip(text, r.first), 0; i < len(text); i = unescaped.skip(text, next) {
 		e := escapeAt(text, i)
 		if r.seen, next = r.seen|e.notation, e.end; e.notation&stop != 0 {
 			return false
@@ -120,10 +124,11 @@ func (r *reading) rewriteLayer(wanted notations, to spelling, stop notations) (m
 
 		if copied == 0 {
 			out.Grow(len(text))
+			moved = make(shifts, 0, usualEscapes)
 		}
 		out.WriteString(text[copied:i])
 		e.writeTo(&out, to)
-		moved, copied = append(moved, shift{out.Len(), next}), next
+		moved, copied = append(moved, shift{int32(out.Len()), int32(next)}), next
 		mayHaveMore = mayHaveMore || e.char < utf8.RuneSelf && escapeStart[e.char]
 
 		// In \u0026#039;, the next layer has an entity. This one would read its #03 as HAProxy's.
