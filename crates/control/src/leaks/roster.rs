@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use fleet::protection::roster::join;
+use fleet::protection::roster::{REPLACEMENT_S, join};
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::table;
@@ -122,9 +122,9 @@ impl ReadRoster {
 
         let mut listed = Vec::from_iter(by_name.into_values());
         for it in &mut listed {
-            it.is_intermittent |= join(&mut it.stays_s);
-            join(&mut it.assumed_s);
-            join(&mut it.left_scope_s);
+            it.is_intermittent |= join(&mut it.stays_s, REPLACEMENT_S);
+            join(&mut it.assumed_s, 0);
+            join(&mut it.left_scope_s, 0);
         }
         Roster {
             listed,

@@ -18,7 +18,7 @@ const GENERATED: &str = "bcdfghjklmnpqrstvwxz2456789";
 const STAYS_MAX: usize = 32;
 
 /// An absence of up to this length is a restart, or the replacement of a pod.
-const REPLACEMENT_S: u64 = 60;
+pub const REPLACEMENT_S: u64 = 60;
 
 /// `CLUSTER/NAMESPACE/WORKLOAD` for a pod, and for a pod of a DaemonSet also `CLUSTER/NODE`. Any other agent has its own name.
 pub fn names(agent: &impl Facts, own_name: &str) -> Vec<String> {
@@ -133,11 +133,12 @@ fn without_pod_suffix(pod: &str) -> Option<&str> {
     (suffix.len() == 5 && suffix.chars().all(|it| GENERATED.contains(it))).then_some(owner)
 }
 
-/// Sorts and joins the times in which a name had an agent. Returns whether it had to drop an absence.
-pub fn join(stays: &mut Vec<[u64; 2]>) -> bool {
+/// Sorts the times in which a name had an agent, and joins those that are at most `apart_s` apart. Returns whether it had to
+/// drop a longer absence.
+pub fn join(stays: &mut Vec<[u64; 2]>, apart_s: u64) -> bool {
     stays.sort_unstable();
     stays.dedup_by(|next, earlier| {
-        let continues = next[0].saturating_sub(earlier[1]) <= REPLACEMENT_S;
+        let continues = next[0].saturating_sub(earlier[1]) <= apart_s;
         if continues {
             earlier[1] = earlier[1].max(next[1]);
         }
@@ -213,11 +214,11 @@ mod tests {
     #[test]
     fn the_longest_absences_are_kept() {
         let mut stays = vec![[500, 600], [0, 100], [130, 200]];
-        assert!(!join(&mut stays));
+        assert!(!join(&mut stays, REPLACEMENT_S));
         assert_eq!(stays, [[0, 200], [500, 600]]);
 
         stays.extend((100..200).map(|at| [at * 200, at * 200 + 100]));
-        assert!(join(&mut stays));
+        assert!(join(&mut stays, REPLACEMENT_S));
         assert_eq!((stays.len(), stays[1]), (STAYS_MAX, [500, 600]));
     }
 }

@@ -1,9 +1,9 @@
 //! When each host and workload had an agent in an overlay's scope. An entry is written only when its first agent comes or
 //! its last one goes.
 
-use fleet::protection::roster::join;
+use fleet::protection::roster::{REPLACEMENT_S, join};
 use primitives::digest::Digest;
-use proto::store::RosterEntry;
+use proto::store::{RosterEntry, Standing};
 
 /// The end of a stay that goes on.
 pub const OPEN: u64 = u64::MAX;
@@ -35,8 +35,13 @@ pub fn end_s(entry: &RosterEntry) -> u64 {
 }
 
 pub fn enter(entry: &mut RosterEntry, at_s: u64) {
+    // Between two other stays, the agent has reported in scope.
+    let apart_s = match entry.standing() {
+        Standing::Reported => REPLACEMENT_S,
+        Standing::Assumed | Standing::LeftScope => 0,
+    };
     let mut all = Vec::from_iter(stays(entry).chain([[at_s, OPEN]]));
-    entry.intermittent |= join(&mut all);
+    entry.intermittent |= join(&mut all, apart_s);
     entry.times_s = all.into_iter().flatten().filter(|it| *it != OPEN).collect();
 }
 

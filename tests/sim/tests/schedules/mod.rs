@@ -32,8 +32,19 @@ const NOT_GENERATED: &str = "AbandonRegion AcceptToken Adopt AnswerCheck ApplyPl
 #[test]
 fn the_rules_hold_for_every_statement_whatever_operators_and_hosts_do() {
     let chosen = number("MUSTER_SIM_SEED").map(|it| vec![it]);
+    play_all(chosen.unwrap_or_else(|| seeds(8).collect()));
+}
+
+/// In the first two, a family leaves the scope just after its pods' goodbyes, and while Muster restarts. In the third, a host
+/// reports for a moment between two silences.
+#[test]
+fn schedules_that_were_once_stated_wrongly_are_stated_rightly() {
+    play_all(vec![200_717, 201_571, 201_036]);
+}
+
+fn play_all(seeds: Vec<u64>) {
     let mut failures = Vec::new();
-    for seed in chosen.unwrap_or_else(|| seeds(8).collect()) {
+    for seed in seeds {
         let played = run(seed, async |world| {
             let result = Box::pin(play(world, seed)).await;
             result.map_err(|why| {

@@ -11,6 +11,8 @@ use super::batch::Batch;
 
 /// The most names that a leader remembers as having left the scope.
 const LEFT_SCOPE_MAX: usize = 50_000;
+/// It is longer than the time in which a workload that has left is missed.
+const RECENTLY_CLOSED_MS: u64 = 150_000;
 
 /// A host or a workload in one family.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +36,8 @@ pub(super) struct Roster {
     open: BTreeMap<Arc<Listing>, u32>,
     /// By name, the agents that have ever left the scope. One that is forgotten or replaced can come back.
     left_scope: BTreeMap<Box<str>, Arc<Listing>>,
+    /// By name, the entries that have lost their last agent lately, each with that time.
+    closed: BTreeMap<Box<str>, (Arc<Listing>, u64)>,
     unstored: VecDeque<(Arc<Listing>, Change)>,
 }
 
@@ -69,17 +73,36 @@ impl Roster {
         }
     }
 
-    /// Closes the loaded entries that have got no agent.
-    pub fn close_unused(&mut self, at_ms: u64) {
-        for (listing, _) in self.open.extract_if(.., |_, agents| *agents == 0) {
-            self.unstored
-                .push_back((listing, Change::Leave(at_ms / 1000)));
+    /// Closes the loaded entries that have got no agent. Returns whether there were any.
+    pub fn close_unused(&mut self, at_ms: u64) -> bool {
+        let unused = Vec::from_iter(self.open.extract_if(.., |_, agents| *agents == 0));
+        for (listing, _) in &unused {
+            self.close(listing.clone(), at_ms / 1000 * 1000);
         }
+        !unused.is_empty()
+    }
+
+    fn close(&mut self, listing: Arc<Listing>, at_ms: u64) {
+        self.closed
+            .insert(listing.name.clone(), (listing.clone(), at_ms));
+        self.unstored
+            .push_back((listing, Change::Leave(at_ms.div_ceil(1000))));
+    }
+
+    /// The entry of this name that has lost its last agent lately, and when.
+    pub fn recently_closed(&self, name: &str) -> Option<(&Listing, u64)> {
+        let (listing, at_ms) = self.closed.get(name)?;
+        Some((listing, *at_ms))
+    }
+
+    pub fn expire_closed(&mut self, now_ms: u64) {
+        self.closed
+            .retain(|_, (_, at_ms)| *at_ms + RECENTLY_CLOSED_MS > now_ms);
     }
 
     /// How an agent with this name was listed when it had left the scope.
-    pub fn left_scope(&self, name: &str) -> Option<Listing> {
-        self.left_scope.get(name).map(|it| Listing::clone(it))
+    pub fn left_scope(&self, name: &str) -> Option<&Listing> {
+        self.left_scope.get(name).map(Arc::as_ref)
     }
 
     /// Moves an agent from the listings that it has to the `wanted` ones.
@@ -114,8 +137,7 @@ impl Roster {
             return;
         }
         self.open.remove(&listing);
-        self.unstored
-            .push_back((listing, Change::Leave(at_ms.div_ceil(1000))));
+        self.close(listing, at_ms);
     }
 
     pub fn has_unstored(&self) -> bool {

@@ -195,7 +195,7 @@ impl Tracker {
 
         match self.must_recall {
             true => self.names = Names::load(&view, &self.rules.name, stored_s)?,
-            false => self.roster.close_unused(stored_s * 1000),
+            false => _ = self.roster.close_unused(stored_s * 1000),
         }
         Ok(())
     }
@@ -290,6 +290,7 @@ impl Tracker {
             self.names.end_unless(now_ms / 1000, goes_on);
             self.agents = agents;
             self.groups.retain(|it| Arc::strong_count(it) > 1);
+            self.roster.expire_closed(now_ms);
             self.checkpoint(recording, now_ms);
         }
         std::mem::take(&mut self.rows)

@@ -101,7 +101,10 @@ impl Tracker {
             self.mark_forgotten(uid, record.link_since_ms);
         }
 
-        self.roster.close_unused(self.stored_ms);
+        // Their agents may have left the scope meanwhile, which only another pass over all agents shows.
+        if self.roster.close_unused(self.stored_ms) {
+            self.position = None;
+        }
         Ok(())
     }
 

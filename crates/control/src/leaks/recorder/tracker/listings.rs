@@ -78,19 +78,39 @@ impl Tracker {
 
     /// An agent that was in scope stays listed, in the family that it had then.
     fn leave_scope(&mut self, row: &Row, agent: &mut Tracked) {
-        let listing = |name: String| match agent.listed.first() {
-            Some(before) => Some(Listing {
+        let mut since_ms = self.now_ms;
+        let listing = |name: String| {
+            let before = match (agent.listed.first(), self.roster.left_scope(&name)) {
+                (Some(own), _) => own.as_ref(),
+                (None, Some(remembered)) => remembered,
+                (None, None) => {
+                    let (closed, at_ms) = self.unaccounted(&name, row, agent)?;
+                    since_ms = since_ms.min(at_ms);
+                    closed
+                }
+            };
+            Some(Listing {
                 name: name.into(),
                 standing: Standing::LeftScope,
                 ..Listing::clone(before)
-            }),
-            None => self.roster.left_scope(&name),
+            })
         };
+
         let wanted = matches::listed_as(row)
             .into_iter()
             .filter_map(listing)
             .collect();
-        self.roster.update(&mut agent.listed, wanted, self.now_ms);
+        self.roster.update(&mut agent.listed, wanted, since_ms);
+    }
+
+    /// The entry that an agent had just before it left the scope unseen: while no leader recorded, or after its goodbye and
+    /// before its workload was missed.
+    fn unaccounted(&self, name: &str, row: &Row, agent: &Tracked) -> Option<(&Listing, u64)> {
+        let (closed, at_ms) = self.roster.recently_closed(name)?;
+        let is_departed_pod = row.link != Link::Connected
+            && lasting_workload(row).is_some()
+            && *closed.family == *agent.group.family;
+        (at_ms <= self.stored_ms || is_departed_pod).then_some((closed, at_ms))
     }
 }
 
