@@ -27,7 +27,7 @@ const VALUES_MAX: usize = 50_000;
 /// Size of a string that is not a file. Errors quote such strings, and each encoding of an error makes a larger copy.
 const TEXT_BYTES_MAX: usize = 128 << 10;
 /// The fields that hold files. Their readers have limits of their own.
-const FILES: [&str; 9] = [
+const FILES: [&str; 12] = [
     "muster.v1.ParseValuesRequest.yaml",
     "muster.v1.ParseValuesRequest.content",
     "muster.v1.ImportFamilyRequest.files",
@@ -37,6 +37,9 @@ const FILES: [&str; 9] = [
     "muster.v1.Manifest.FilesEntry.value",
     "muster.v1.HostListFile.content",
     "muster.v1.RunSampleRequest.input",
+    "muster.v1.RunSampleRequest.lines",
+    "muster.v1.RunSampleRequest.log_file",
+    "muster.v1.SampleFile.content",
 ];
 /// Nested messages. Requests have three levels.
 const DEPTH_MAX: usize = 16;
@@ -85,7 +88,10 @@ pub(crate) async fn collect_for(
     reservation: &Reservation,
 ) -> Result<Bytes, Status> {
     let limit = match method.input().name() {
-        "ApplyRequest" | "DiffManifestsRequest" | "SetExpectationRequest" => UPLOAD_BYTES_MAX,
+        "ApplyRequest"
+        | "DiffManifestsRequest"
+        | "ReviewContentRequest"
+        | "SetExpectationRequest" => UPLOAD_BYTES_MAX,
         _ => BYTES_MAX,
     };
     let body = collect(body, limit, framing, reservation).await?;

@@ -58,7 +58,7 @@ Behaviours: applies, rejects {error}, crashes_after {after}, unhealthy_after {af
 kills_pod_after {after}, clones_uid {of}, never_answers, rollback, no_config_status.
 
 Agents whose config has a periodic OTLP reader send their own metrics. These behaviours show only there:
-noisy {cpu, memory} (multiples of the usual use), dead_exporter, blocked_exporter, drops_data.
+noisy {cpu, memory} (multiples of the usual use), dead_exporter, blocked_exporter, drops_data, idle.
 
 Ctrl-C ends a run early; the results are still written.";
 

@@ -59,6 +59,8 @@ pub enum Behaviour {
     BlockedExporter,
     /// Stays healthy while its processors drop everything.
     DropsData,
+    /// Its receivers get nothing.
+    Idle,
     /// One in a hundred of its records matches the first pattern of an overlay with `sensitive`, unless that masks it.
     SensitiveData,
     /// The same, but masking does not remove the matches.
@@ -219,6 +221,7 @@ impl Script {
                 Behaviour::DeadExporter => condition.dead_exporter = true,
                 Behaviour::BlockedExporter => condition.blocked_exporter = true,
                 Behaviour::DropsData => condition.drops_data = true,
+                Behaviour::Idle => condition.is_idle = true,
                 Behaviour::SensitiveData => condition.data = Data::Sensitive,
                 Behaviour::UnmaskableData => condition.data = Data::Unmaskable,
                 _ => {}

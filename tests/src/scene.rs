@@ -49,30 +49,40 @@ impl Scene {
     /// As [`Scene::of`]; it takes the agents so long to apply a config.
     pub async fn slow(agents: usize, apply: Duration) -> Self {
         let roles = vec![("agent".to_owned(), agents)];
-        Scene::start_with(roles, &[], apply, &[]).await
+        Scene::start_with(roles, vec![], apply, &[]).await
     }
 
     /// As [`Scene::of`], at a server with these options more.
     pub async fn at(agents: usize, options: &[&str]) -> Self {
         let roles = vec![("agent".to_owned(), agents)];
-        Scene::start_with(roles, &[], APPLY, options).await
+        Scene::start_with(roles, vec![], APPLY, options).await
     }
 
     /// As [`Scene::of`], with this `--agent-interval` and `--lost-after`.
     pub async fn with_timing(agents: usize, interval: &str, lost_after: &str) -> Self {
         let timing = ["--agent-interval", interval, "--lost-after", lost_after];
         let roles = vec![("agent".to_owned(), agents)];
-        Scene::around(Server::start(&timing), roles, &[], APPLY).await
+        Scene::around(Server::start(&timing), roles, vec![], APPLY).await
     }
 
     /// Agents of these roles, which behave like this when a config contains [`BROKEN`].
     pub async fn with(roles: Vec<(String, usize)>, does: &[Behaviour]) -> Self {
-        Scene::start_with(roles, does, APPLY, &[]).await
+        let rule = Rule {
+            does: does.to_vec(),
+            bad_when: Some(BROKEN.to_owned()),
+            ..Rule::default()
+        };
+        Scene::start_with(roles, vec![rule], APPLY, &[]).await
+    }
+
+    /// As [`Scene::of`]. Each agent follows the first rule that names it.
+    pub async fn scripted(agents: usize, rules: Vec<Rule>) -> Self {
+        Scene::start_with(vec![("agent".to_owned(), agents)], rules, APPLY, &[]).await
     }
 
     async fn start_with(
         roles: Vec<(String, usize)>,
-        does: &[Behaviour],
+        rules: Vec<Rule>,
         apply: Duration,
         options: &[&str],
     ) -> Self {
@@ -85,13 +95,13 @@ impl Scene {
             "10s",
         ];
         let server = Server::start(&[&timing, options].concat());
-        Scene::around(server, roles, does, apply).await
+        Scene::around(server, roles, rules, apply).await
     }
 
     async fn around(
         server: Server,
         roles: Vec<(String, usize)>,
-        does: &[Behaviour],
+        rules: Vec<Rule>,
         apply: Duration,
     ) -> Self {
         let mut config = FleetConfig::fast(server.http_url(), 0);
@@ -99,14 +109,7 @@ impl Scene {
         config.transport = Transport::Mixed;
         config.options.interval = Duration::from_millis(150);
         config.options.apply_timeout = apply;
-        if !does.is_empty() {
-            let rule = Rule {
-                does: does.to_vec(),
-                bad_when: Some(BROKEN.to_owned()),
-                ..Rule::default()
-            };
-            config.scripts.agents.push(rule);
-        }
+        config.scripts.agents = rules;
         let fleet = Fleet::start(config).unwrap();
         fleet.connected(SOON).await.unwrap();
         let (api, cli) = (Api::new(server.api), server.cli());

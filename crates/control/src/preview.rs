@@ -25,6 +25,7 @@ mod settings;
 mod summary;
 mod takeovers;
 mod telemetry;
+mod traffic;
 mod upgrades;
 
 use std::collections::BTreeSet;
@@ -228,11 +229,11 @@ pub(crate) fn with_implied_checks(
     plan: PlanSpec,
     request: &api::PreviewRequest,
 ) -> PlanSpec {
+    let parent = Some(request.family.as_str()).filter(|it| lookup::is_overlay(it));
     let plan = match control::metrics_interval_ms(revision) {
-        Some(_) => plan.with_flow(request.back),
+        Some(_) => plan.with_flow(request.back && parent.is_some()),
         None => plan,
     };
-    let parent = Some(request.family.as_str()).filter(|it| lookup::is_overlay(it));
     match crate::rollout::evidence::checks_leaks(documents, revision, parent.unwrap_or("")) {
         true => plan.with_leaks(request.back),
         false => plan,

@@ -28,10 +28,14 @@ use crate::reasons::{Waiting, describe_samples};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
 use crate::usage::balance::Balance;
+use crate::usage::components::Signal;
 use crate::usage::episodes::{Episode, Episodes, Fault};
 
 /// Stands among a role's accepted differences once an operator lets its waves pass without metrics.
 pub const WITHOUT_METRICS: &str = "without metrics";
+
+/// Likewise, once an operator lets a return go on although it loses data.
+pub const NEW_LOSS: &str = "new loss";
 
 /// Members of a wave that are sampled.
 pub const MEMBERS_MAX: usize = 64;
@@ -135,6 +139,8 @@ pub struct Wave {
     pub accepted: BTreeSet<String>,
     /// Otherwise a difference that would ask is only stated, as under an urgent plan.
     pub may_ask: bool,
+    /// An operator has started this return to an earlier revision. It stops only for a new loss, and then asks.
+    pub is_return: bool,
     /// It asks if no updated member sends metrics.
     pub needs_metrics: bool,
     pub senders: Senders,
@@ -188,6 +194,8 @@ enum Status {
     /// It keeps its wave from passing, but is no reason to roll back.
     Held(Symptom),
     WasLosing,
+    /// Nothing is wrong, but its counters could not show a loss.
+    Unverifiable,
     Idle,
     Pending,
     Collecting,
@@ -209,6 +217,8 @@ pub struct Tally {
     pub no_samples: u32,
     /// They lose data as they did before the update.
     pub was_losing: u32,
+    #[serde(default)]
+    pub unverifiable: u32,
 }
 
 /// A member that failed.
@@ -373,6 +383,12 @@ impl Agent {
         }
     }
 
+    /// The ID of a processor that makes a receiver of this signal refuse records.
+    fn failing_processor(&self, signal: Signal) -> Option<&str> {
+        let mut filters = self.balance.as_ref()?.signal(signal)?.filters.iter();
+        Some(&filters.find(|it| it.returns_errors)?.id)
+    }
+
     /// The intervals of the config that it is sampled for.
     fn current(&self) -> &[Usage] {
         match self.progress {
@@ -461,6 +477,7 @@ impl Wave {
             no_baseline: of(Status::NoBaseline),
             no_samples: of(Status::NoSamples),
             was_losing: of(Status::WasLosing),
+            unverifiable: of(Status::Unverifiable),
         };
         let waits = tally.waits();
         let agents = (tally.pending + tally.collecting).into();
@@ -501,6 +518,7 @@ impl Tally {
     fn fail_updated(&mut self) {
         for count in [
             &mut self.passed,
+            &mut self.unverifiable,
             &mut self.idle,
             &mut self.collecting,
             &mut self.no_samples,
@@ -517,7 +535,7 @@ impl Tally {
 
     /// Those that have run the revision with traffic.
     fn judged(&self) -> u32 {
-        self.passed + self.failed + self.collecting
+        self.passed + self.unverifiable + self.failed + self.collecting
     }
 
     pub fn sampled(&self) -> u32 {
@@ -529,6 +547,7 @@ impl Tally {
             + self.no_baseline
             + self.no_samples
             + self.was_losing
+            + self.unverifiable
     }
 }
 

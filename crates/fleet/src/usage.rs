@@ -14,6 +14,7 @@ pub mod outliers;
 pub mod series;
 pub mod status;
 pub mod stream;
+pub mod touched;
 pub mod watch;
 pub mod wiring;
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use crate::rollout::WaveSpec;
 pub use cover::cover;
+pub use follow_up::follow_up;
 use groups::Dealer;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
@@ -17,6 +18,7 @@ use primitives::share::WHOLE;
 pub use groups::{Group, Groups, group_of, is_key};
 
 mod cover;
+mod follow_up;
 mod groups;
 
 /// How far a wave reaches: so much of the role's members has been in a wave when it ends.

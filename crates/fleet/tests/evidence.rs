@@ -2,6 +2,7 @@
 
 mod balance;
 mod collector;
+mod ends;
 mod losing;
 mod replay;
 mod seeded;

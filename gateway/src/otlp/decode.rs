@@ -12,9 +12,11 @@ use super::sizes::Sizes;
 use crate::opamp::wire::WireError;
 
 /// Components that are tracked while one collector's metrics are read. Further ones count only in its totals.
-const TRACKED_MAX: usize = 512;
+const TRACKED_MAX: usize = 2_048;
 /// Components in one sample.
-pub const COMPONENTS_MAX: usize = 32;
+pub const COMPONENTS_MAX: usize = 255;
+/// A processor that has removed nothing is only displayed, so it is kept only up to this many components.
+const SHOWN_MAX: usize = 32;
 const ID_BYTES_MAX: usize = 128;
 
 // Values of `ComponentSample.kind`.
@@ -23,6 +25,14 @@ const PROCESSOR: u32 = 1;
 const EXPORTER: u32 = 2;
 /// What the items of each signal are called in metric names.
 const ITEMS: [&[u8]; 3] = [b"_spans", b"_metric_points", b"_log_records"];
+/// The values of a receiver's label `transport`, in the order of `ComponentSample.by_protocol`.
+const TRANSPORTS: [&[u8]; 5] = [
+    b"grpc",
+    b"http",
+    b"collector_http",
+    b"udp_thrift_binary",
+    b"udp_thrift_compact",
+];
 
 /// `AGGREGATION_TEMPORALITY_DELTA`.
 const DELTA: u64 = 1;
@@ -111,7 +121,36 @@ impl Meaning {
 }
 
 /// Kind, ID and signal.
-type ComponentKey<'a> = (u32, &'a [u8], Option<usize>);
+type ComponentKey<'a> = (u32, &'a [u8], usize);
+
+#[derive(Default)]
+struct Component {
+    /// Indexed by [`Field`].
+    values: [u64; 5],
+    by_protocol: Vec<u64>,
+}
+
+/// The order in which components are kept, if there are too many.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    Failing,
+    Exporter,
+    Receiver,
+    Filter,
+    Passive,
+}
+
+impl Priority {
+    fn of(kind: u32, [passed, other, not_queued, ..]: [u64; 5]) -> Priority {
+        match kind {
+            PROCESSOR if passed == other => Priority::Passive,
+            PROCESSOR => Priority::Filter,
+            _ if other > 0 || not_queued > 0 => Priority::Failing,
+            EXPORTER => Priority::Exporter,
+            _ => Priority::Receiver,
+        }
+    }
+}
 
 /// One collector's metrics so far.
 #[derive(Default)]
@@ -121,8 +160,7 @@ struct Totals<'a> {
     has_queue: bool,
     counts: Counts,
     sizes: Sizes<'a>,
-    /// Indexed by [`Field`].
-    components: BTreeMap<ComponentKey<'a>, [u64; 5]>,
+    components: BTreeMap<ComponentKey<'a>, Component>,
 }
 
 impl<'a> Totals<'a> {
@@ -195,12 +233,26 @@ impl<'a> Totals<'a> {
                 if let Some(total) = total {
                     *total = total.saturating_add(count);
                 }
-                let key = (kind, point.component, signal.or(point.signal));
-                if self.components.len() < TRACKED_MAX || self.components.contains_key(&key) {
-                    let value = &mut self.components.entry(key).or_default()[field as usize];
-                    *value = value.saturating_add(count);
+                // Profiles have no balance.
+                if let Some(signal) = signal.or(point.signal) {
+                    self.add_to_component((kind, point.component, signal), field, point);
                 }
             }
+        }
+    }
+
+    fn add_to_component(&mut self, key: ComponentKey<'a>, field: Field, point: &Point<'a>) {
+        if self.components.len() >= TRACKED_MAX && !self.components.contains_key(&key) {
+            return;
+        }
+        let component = self.components.entry(key).or_default();
+        let add = |sum: &mut u64| *sum = sum.saturating_add(point.value as u64);
+        add(&mut component.values[field as usize]);
+
+        if let (RECEIVER, Field::Passed, Some(at)) = (key.0, field, point.protocol) {
+            let counts = &mut component.by_protocol;
+            counts.resize(counts.len().max(at + 1), 0);
+            add(&mut counts[at]);
         }
     }
 
@@ -213,35 +265,22 @@ impl<'a> Totals<'a> {
         sample.instance_uid = uid.as_bytes().to_vec().into();
         sample.counts = self.counts.finish();
         sample.without_queues = !self.has_queue;
-        // Over the limit, processors are left out first, beginning with those that have removed nothing.
-        let is_passive = |kind, [passed, other, ..]: [u64; 5]| kind == PROCESSOR && passed == other;
-        let others = self.components.keys().filter(|key| key.0 != PROCESSOR);
-        let mut processors_left = COMPONENTS_MAX.saturating_sub(others.count());
-        let needed = self
-            .components
-            .iter()
-            .filter(|(key, it)| !is_passive(key.0, **it));
-        let mut passive_left = COMPONENTS_MAX.saturating_sub(needed.count());
-        for (&(kind, id, signal), &[passed, other, not_queued, size, capacity]) in &self.components
-        {
+
+        let mut components = Vec::with_capacity(self.components.len());
+        for ((kind, id, signal), component) in self.components {
+            let [passed, other, not_queued, size, capacity] = component.values;
             let queue_fill = match capacity {
                 0 => 0.0,
                 _ => (size as f32 / capacity as f32).min(1.0),
             };
             sample.queue_fill = sample.queue_fill.max(queue_fill);
-            let is_passive = is_passive(kind, [passed, other, not_queued, size, capacity]);
-            let fits = sample.components.len() < COMPONENTS_MAX
-                && (kind != PROCESSOR || processors_left > 0)
-                && (!is_passive || passive_left > 0)
-                && (1..=ID_BYTES_MAX).contains(&id.len());
-            let (true, Ok(id), Some(signal)) = (fits, str::from_utf8(id), signal) else {
-                sample.omitted_components += 1;
+
+            let priority = Priority::of(kind, component.values);
+            let (1..=ID_BYTES_MAX, Ok(id)) = (id.len(), str::from_utf8(id)) else {
+                omit(&mut sample, priority);
                 continue;
             };
-            processors_left -= usize::from(kind == PROCESSOR);
-            passive_left -= usize::from(is_passive);
-
-            sample.components.push(ComponentSample {
+            let component = ComponentSample {
                 kind,
                 id: id.to_owned(),
                 signal: signal as u32,
@@ -250,15 +289,33 @@ impl<'a> Totals<'a> {
                 has_overflowed: not_queued > 0,
                 queue_fill,
                 queue_size: size,
-                bytes: if kind == EXPORTER {
-                    self.sizes.of(id.as_bytes())
-                } else {
-                    0
+                bytes: match kind {
+                    EXPORTER => self.sizes.of(id.as_bytes()),
+                    _ => 0,
                 },
+                by_protocol: component.by_protocol,
+            };
+            components.push((priority, component));
+        }
+
+        if components.len() > SHOWN_MAX {
+            components.sort_by_key(|it| it.0);
+            let needed = components.partition_point(|it| it.0 < Priority::Passive);
+            for (priority, _) in components.drain(needed.clamp(SHOWN_MAX, COMPONENTS_MAX)..) {
+                omit(&mut sample, priority);
+            }
+            components.sort_by(|(_, a), (_, b)| {
+                (a.kind, &a.id, a.signal).cmp(&(b.kind, &b.id, b.signal))
             });
         }
+        sample.components = components.into_iter().map(|it| it.1).collect();
         Some(sample)
     }
+}
+
+fn omit(sample: &mut Sample, priority: Priority) {
+    sample.omitted_components += 1;
+    sample.omitted_processors += u32::from(priority >= Priority::Filter);
 }
 
 /// A `NumberDataPoint`.
@@ -269,6 +326,8 @@ struct Point<'a> {
     value: f64,
     component: &'a [u8],
     signal: Option<usize>,
+    /// An index into [`TRANSPORTS`].
+    protocol: Option<usize>,
     labels: Labels<'a>,
 }
 
@@ -292,6 +351,9 @@ impl<'a> Point<'a> {
                 (7, Value::Bytes(pair)) => match attribute(pair)? {
                     (b"otel.signal" | b"data_type", name) => {
                         point.signal = SIGNALS.iter().position(|signal| *signal == name);
+                    }
+                    (b"transport", name) => {
+                        point.protocol = TRANSPORTS.iter().position(|it| *it == name);
                     }
                     (key, id) if key == component_key => point.component = id,
                     (key, value) => point.labels.read(key, value),
@@ -345,8 +407,40 @@ mod tests {
             (EXPORTER, "otlphttp/broken", 2, 0, 7),
         ];
         assert_eq!(components, expected);
+        assert_eq!(sample.components[0].by_protocol, [0, 7]);
         assert!(!sample.without_queues);
         assert!(!sample.components.iter().any(|it| it.has_overflowed));
+    }
+
+    #[test]
+    fn exporters_and_failing_components_are_kept_however_many_there_are() {
+        let ids = Vec::from_iter((0..300).map(|it| format!("c{it}")));
+        let mut totals = Totals::default();
+        totals.sample.time_ms = 1;
+        let mut add = |kind, at: usize, passed, other| {
+            let component = totals.components.entry((kind, ids[at].as_bytes(), 2));
+            component.or_default().values[..2].copy_from_slice(&[passed, other]);
+        };
+        for at in 0..300 {
+            add(RECEIVER, at, 5, u64::from(at == 99));
+        }
+        add(PROCESSOR, 0, 5, 5);
+        add(EXPORTER, 0, 5, 0);
+
+        let sample = totals
+            .into_sample(Uid::from_wire(&[1; 16]).unwrap())
+            .unwrap();
+        let has = |kind, id| {
+            sample
+                .components
+                .iter()
+                .any(|it| (it.kind, &*it.id) == (kind, id))
+        };
+        assert!(has(RECEIVER, "c99") && has(EXPORTER, "c0") && !has(RECEIVER, "c98"));
+        assert_eq!(
+            (sample.omitted_components, sample.omitted_processors),
+            (47, 1)
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use proto::edge::{LogSample, LoggedError};
 
-use super::scan::{Decoded, Value, attribute, each, fields, uid};
+use super::scan::{Decoded, SIGNALS, Value, attribute, each, fields, uid};
 use crate::opamp::wire::WireError;
 
 /// Distinct errors in one sample.
@@ -104,6 +104,10 @@ struct Record<'a> {
     rejected: u64,
     /// Of the rejected items.
     signal: Option<u32>,
+    /// What an exporter has given up, and the signal of that exporter.
+    dropped: u64,
+    own_signal: Option<u32>,
+    names_endpoint: bool,
     records: u32,
 }
 
@@ -128,7 +132,16 @@ impl<'a> Record<'a> {
         if !proto::keeps_detail(self.kind()) {
             self.detail = &[];
         }
+        if self.is_of_balanced_backend() && self.dropped > 0 {
+            (self.rejected, self.signal) = (self.dropped, self.own_signal);
+        }
         Ok(Record { records: 1, ..self })
+    }
+
+    /// A load balancer starts an exporter for each backend. Those have no counters, so only their log shows a loss.
+    fn is_of_balanced_backend(&self) -> bool {
+        let name = self.id.split(|it| *it == b'/').next();
+        self.names_endpoint && matches!(name, Some(b"loadbalancing" | b"load_balancing"))
     }
 
     /// Older collectors name the component in each record, and newer ones in the scope.
@@ -153,6 +166,11 @@ impl<'a> Record<'a> {
             (b"dropped_spans", _) => (self.rejected, self.signal) = (integer(pair)?, Some(0)),
             (b"dropped_data_points", _) => (self.rejected, self.signal) = (integer(pair)?, Some(1)),
             (b"dropped_log_records", _) => (self.rejected, self.signal) = (integer(pair)?, Some(2)),
+            (b"dropped_items", _) => self.dropped = integer(pair)?,
+            (b"otelcol.signal", name) => {
+                self.own_signal = (0..).zip(SIGNALS).find(|it| it.1 == name).map(|it| it.0);
+            }
+            (b"endpoint", _) => self.names_endpoint = true,
             _ => {}
         }
         Ok(())

@@ -47,6 +47,7 @@ pub struct Condition {
     pub blocked_exporter: bool,
     /// The processors pass nothing on.
     pub drops_data: bool,
+    pub is_idle: bool,
     pub data: counters::Data,
 }
 
@@ -58,6 +59,7 @@ impl Default for Condition {
             dead_exporter: false,
             blocked_exporter: false,
             drops_data: false,
+            is_idle: false,
             data: counters::Data::Harmless,
         }
     }
@@ -267,7 +269,11 @@ impl Meter {
         let around_one = |n: u64, by: f64| 1.0 + by * (2.0 * unit(seed, n) - 1.0);
         let burst = if unit(seed, draw) < 0.05 { 2.5 } else { 1.0 };
         let drawn = self.usual_load * around_one(draw + 1, 0.15) * burst;
-        let load = self.steady_load.unwrap_or(drawn);
+        let load = if condition.is_idle {
+            0.0
+        } else {
+            self.steady_load.unwrap_or(drawn)
+        };
         let cores = (0.008 + load * 6e-5) * around_one(2, 0.15) * around_one(draw + 2, 0.1);
         let mib = (90.0 + load * 0.03) * around_one(3, 0.15) * around_one(draw + 3, 0.04);
         self.rss_bytes = mib * MIB * f64::from(condition.memory);

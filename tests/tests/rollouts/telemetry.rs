@@ -1,6 +1,7 @@
 //! `spec.telemetry`, and gates that judge simulated collectors by their own metrics.
 
 use muster_loadtest::Behaviour;
+use muster_loadtest::script::Rule;
 use proto::api::{Outcome, ReasonKind, Rollout, WaveEvidence};
 use system_tests::api::Api;
 use system_tests::manifest::{config, family, plan, role};
@@ -21,7 +22,7 @@ fn canary(rollout: &Rollout) -> WaveEvidence {
 
 async fn until_sampled(scene: &Scene, expected: usize) {
     eventually(SOON, "samples of every agent", async || {
-        let top = scene.cli.json(&["agents", "top"]);
+        let top = scene.cli.json(&["agents", "top", "--limit=100"]);
         let agents = top["agents"].as_array().unwrap().iter();
         let sampled = agents.filter(|agent| agent["history"].as_array().unwrap().len() > 1);
         holds(sampled.count() == expected, &top)
@@ -238,4 +239,88 @@ async fn a_fix_that_does_not_work_is_compared_with_the_stable_revision() {
         .await
         .causes;
     assert_eq!(causes[0].kind(), ReasonKind::FlowRegression, "{causes:?}");
+}
+
+fn exporting(marker: &str) -> String {
+    edge(
+        &config(marker).replace("debug/", "otlphttp/"),
+        "{interval: 1s}",
+    )
+}
+
+/// The agents that were offered the latest revision.
+fn offered_latest(scene: &Scene) -> Vec<usize> {
+    let role = &scene.cli.json(&["families", "get", "edge"])["revision"]["roles"][0];
+    scene.offered(&hex::decode(role["delivery_hash"].as_str().unwrap()).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_2_of_24_members_busy_a_lossy_revision_reaches_one_of_them() {
+    let busy = Rule {
+        every: Some(13),
+        does: vec![Behaviour::DeadExporter],
+        bad_when: Some(BROKEN.to_owned()),
+        ..Rule::default()
+    };
+    let idle = Rule {
+        does: vec![Behaviour::Idle],
+        ..Rule::default()
+    };
+    let scene = Scene::scripted(24, vec![busy, idle]).await;
+    scene.store("zero").await;
+    scene.apply(&exporting("one"));
+    scene.complete("edge").await;
+    until_sampled(&scene, 24).await;
+
+    for attempt in 0..3 {
+        scene.apply(&exporting(&format!("{BROKEN}{attempt}")));
+        scene
+            .state(&scene.start("quick").await, "rolled back")
+            .await;
+
+        // Once both busy agents have just lost data, idle ones go before them.
+        let offered = offered_latest(&scene);
+        let (busy, idle): (Vec<usize>, Vec<usize>) = offered.iter().partition(|it| *it % 13 == 0);
+        assert!(
+            busy.len() == 1 && (idle.is_empty() || attempt == 2),
+            "{attempt}: {offered:?}"
+        );
+        until_sampled(&scene, 24).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_return_to_a_revision_that_loses_data_asks_at_its_canary() {
+    let scene = Scene::disliking(4, &[Behaviour::DeadExporter]).await;
+    scene.store("zero").await;
+    let unchecked = "gate: {checks: [{check: flow, observe: true}]}";
+    let waves = [
+        format!("size: 1, {unchecked}"),
+        format!("size: 100%, {unchecked}"),
+    ];
+    scene.apply(&plan("unchecked", &[&waves[0], &waves[1]], ""));
+    for marker in [BROKEN, "good"] {
+        scene.apply(&exporting(marker));
+        scene
+            .state(&scene.start("unchecked").await, "completed")
+            .await;
+    }
+    until_sampled(&scene, 4).await;
+
+    let back = scene.cli.json(&["rollout", "back", "edge", "--yes"]);
+    let id = back["id"].as_str().unwrap();
+    let paused = scene.state(id, "paused").await;
+    assert_eq!(
+        paused.causes[0].kind(),
+        ReasonKind::Unexplained,
+        "{paused:?}"
+    );
+    assert_eq!(paused.total.unwrap().waiting, 3);
+
+    scene
+        .cli
+        .ok(&["rollout", "promote", id, "--reason", "known"]);
+    scene
+        .until(id, "the last wave", |it| it.total.unwrap().waiting == 0)
+        .await;
 }

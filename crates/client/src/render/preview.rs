@@ -317,8 +317,17 @@ fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
         let spec = wave.spec.clone().unwrap_or_default();
         let gate = prefixed("; ", &plans::gate(&spec));
         let size = plans::size(&spec) + &plans::scope(&spec);
+        // A canary that goes ahead of its wave has that wave's spec.
+        let is_ahead = wave.groups == 0
+            && role
+                .waves
+                .get(index + 1)
+                .is_some_and(|it| it.spec == wave.spec);
         // Avoids "1 agent (1)".
         let size = match size.is_empty() || size == wave.agents.to_string() {
+            _ if is_ahead && wave.agents == 1 => {
+                " (has traffic that earlier waves lack)".to_owned()
+            }
             true => String::new(),
             false => format!(" ({size})"),
         };

@@ -1,5 +1,6 @@
 //! Who would be in which wave, and what such a rollout would be.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::rollout::{Direction, HeldByPins, OutOfOrder, PlanSpec, Role, Rollout, State, WaveSpec};
@@ -12,6 +13,7 @@ use proto::uid::Uid;
 use proto::{api, store};
 
 use super::EXAMPLES;
+use super::traffic::{self, Carried};
 use crate::context::Context;
 use partition::client::Query;
 use partition::client::rollouts::WaveMatcher;
@@ -85,10 +87,17 @@ pub fn assign(
         let left = left.and_then(|left| documents.revision(&revision.family, left));
         control::order(revision, left.map(|left| &*left.value))
     };
+
+    let documents = cx.control.read().clone();
+    let stable = documents.stable_revision(&revision.family);
+    let roles = revision.roles.iter().enumerate();
+    let carried =
+        roles.flat_map(|(at, role)| traffic::of_role(changed(candidates, at), role, stable));
+
     let matcher = WaveMatcher::new(cx);
     let takes = |uid: Uid, spec: &WaveSpec| matcher.takes(uid, spec);
     place(
-        candidates,
+        (candidates, &carried.collect()),
         revision,
         plan,
         (back, order),
@@ -99,7 +108,7 @@ pub fn assign(
 
 /// As [`assign`]. `takes` returns whether an agent matches a wave's selector and zone.
 fn place(
-    candidates: &[Vec<Candidate>],
+    (candidates, carried): (&[Vec<Candidate>], &Carried),
     revision: &store::Revision,
     plan: &PlanSpec,
     (back, order): (bool, BTreeMap<String, Vec<String>>),
@@ -114,7 +123,7 @@ fn place(
     let mut placed = BTreeMap::new();
     let mut roles = Vec::new();
     let mut continue_at = Vec::new();
-    let in_order = |role| in_wave_order(candidates, role, &seed, plan, &takes);
+    let in_order = |role| in_wave_order((candidates, carried), role, &seed, plan, &takes);
     let (by_role, canaries): (Vec<_>, Vec<_>) = (0..revision.roles.len()).map(in_order).unzip();
     check_groups(candidates, plan, &groups).map_err(Unassignable::Nobody)?;
     groups.order(&by_role, &seed);
@@ -126,10 +135,14 @@ fn place(
             |c, wave| may(&c.uid, wave),
             |c| groups.of(&c.uid),
         );
-        let assigned = assigned.map_err(|source| Unassignable::Role {
+        let mut assigned = assigned.map_err(|source| Unassignable::Role {
             role: stored.name.clone(),
             source,
         })?;
+        if !plan.urgent {
+            let parts = Vec::from_iter(ordered.iter().map(|it| carried_by(carried, it)));
+            waves::follow_up(&mut assigned, &parts);
+        }
         continue_at.push(waves::continued(ordered, &assigned.waves));
         for (candidate, wave) in ordered.iter().zip(&assigned.waves) {
             if let Ok(uid) = Uid::from_wire(&candidate.uid) {
@@ -159,7 +172,7 @@ fn place(
 /// The changing members of a role, in the order in which they fill its waves, and how many of the first it takes to try
 /// each changed add-on.
 fn in_wave_order(
-    candidates: &[Vec<Candidate>],
+    (candidates, carried): (&[Vec<Candidate>], &Carried),
     role: usize,
     seed: &str,
     plan: &PlanSpec,
@@ -173,21 +186,41 @@ fn in_wave_order(
         ..c.for_waves()
     };
     let mut ordered = waves::order(changed(candidates, role).map(for_waves).collect(), seed);
-    let may_lead = |c: &&Candidate| {
-        c.new_addons != Set::NONE && plan.waves.first().is_some_and(|it| takes(c.uid, it))
+    // In a role without a sound member, the others still differ in what they can test.
+    let (continues, has_sound) = ordered
+        .first()
+        .map_or((false, true), |it| (it.ahead, it.sound));
+    let is_fit =
+        |c: &waves::Candidate| c.reachable && (c.sound || !has_sound) && c.ahead == continues;
+    let may_go_first = |uid| plan.waves.first().is_some_and(|it| takes(uid, it));
+
+    // An idle canary would pass whatever the change does to records.
+    let parts = |c: &waves::Candidate| match carried_by(carried, c) {
+        parts @ 1.. if is_fit(c) && Uid::from_wire(&c.uid).is_ok_and(may_go_first) => {
+            parts.count_ones()
+        }
+        _ => 0,
     };
+    if let Some(best) = (0..ordered.len()).min_by_key(|at| Reverse(parts(&ordered[*at]))) {
+        ordered[..=best].rotate_right(1);
+    }
+
+    let may_lead = |c: &&Candidate| c.new_addons != Set::NONE && may_go_first(c.uid);
     let leading = changed(candidates, role).filter(may_lead);
     let tried = BTreeMap::from_iter(leading.map(|c| (*c.uid.as_bytes(), c.new_addons)));
-    let continues = ordered.first().is_some_and(|it| it.ahead);
     let canaries = waves::cover(&mut ordered, |c| {
-        let is_fit = c.reachable && c.sound && c.ahead == continues;
         tried
             .get(&c.uid)
             .copied()
-            .filter(|_| is_fit)
+            .filter(|_| is_fit(c))
             .unwrap_or_default()
     });
     (ordered, canaries)
+}
+
+fn carried_by(carried: &Carried, candidate: &waves::Candidate) -> u32 {
+    let uid = Uid::from_wire(&candidate.uid).ok();
+    uid.and_then(|it| carried.get(&it).copied()).unwrap_or(0)
 }
 
 /// Refuses waves that would be updated before the agents that they send to, and a rollout that pins block.
@@ -409,6 +442,7 @@ mod tests {
             first_seen_ms: 0,
             lost_after_ms: None,
             new_token: None,
+            inflows: vec![],
         }
     }
 
@@ -446,7 +480,7 @@ mod tests {
         let members = (1..=4).map(|n| candidate(0, n));
         let members = members.chain((5..=8).map(|n| candidate(1, n))).collect();
         let placed = place(
-            &[members],
+            (&[members], &Carried::new()),
             &revision,
             &plan,
             (back, control::order(&revision, None)),

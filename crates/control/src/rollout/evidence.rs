@@ -15,7 +15,7 @@ mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::evidence::{Senders, WITHOUT_METRICS};
+use fleet::evidence::{NEW_LOSS, Senders, WITHOUT_METRICS};
 use fleet::rollout::{Check, Finding, Rollout, State};
 use prost::Message;
 use proto::{api, store};
@@ -57,8 +57,13 @@ pub(crate) fn accept_differences(stored: &mut store::Rollout) {
 fn accepted_or_stopping(sample: &store::WaveSample) -> impl Iterator<Item = String> + use<> {
     let shown = recorded(sample).unwrap_or_default();
     let mut ids = BTreeSet::from_iter(shown.comparison.iter().flat_map(comparison::stopping));
-    if ids.is_empty() && shown.flow.is_some_and(|it| it.asks) {
-        ids.insert(WITHOUT_METRICS.to_owned());
+    if let Some(flow) = shown.flow.filter(|it| it.asks && ids.is_empty()) {
+        let question = if flow.failed > 0 {
+            NEW_LOSS
+        } else {
+            WITHOUT_METRICS
+        };
+        ids.insert(question.to_owned());
     }
 
     ids.extend(sample.accepted_differences.iter().cloned());

@@ -5,6 +5,7 @@
 
 mod destinations;
 mod filters;
+mod listeners;
 mod sources;
 
 use std::collections::BTreeMap;
@@ -47,6 +48,8 @@ pub(super) struct Rules<'a> {
     pub sample: Vec<&'a Balance>,
     /// The control group's balances now.
     pub control: Vec<&'a Balance>,
+    /// The balances of the whole role now, once all of it is updated and if all of it is sampled.
+    pub role: Option<Vec<&'a Balance>>,
     /// Otherwise too much time has passed since the baseline to compare rates with it.
     pub is_recent: bool,
     /// Otherwise no wave waits for what could only ask.

@@ -6,14 +6,16 @@
 
 mod losses;
 mod peers;
+mod returns;
 
 use std::collections::BTreeMap;
 
 use super::compare::{Comparison, Rules};
 use super::losing::{Assessment, KnownLosses, commonly_known};
 use super::{
-    Agent, Difference, DifferenceKind, DifferenceResult, ITEMS_MIN, Mean, Progress, Report, Status,
-    Symptom, WITHOUT_METRICS, Wave, chance_of, count, first_sample_ms, items, seconds, senders,
+    Agent, CONTROL_MAX, Difference, DifferenceKind, DifferenceResult, ITEMS_MIN, MEMBERS_MAX, Mean,
+    Progress, Report, Status, Symptom, WITHOUT_METRICS, Wave, chance_of, count, first_sample_ms,
+    items, seconds, senders,
 };
 use crate::reasons::{
     describe_blindness, describe_control_group, describe_finding, describe_regression,
@@ -58,6 +60,7 @@ pub fn flow(wave: &Wave) -> Report {
             .filter_map(|it| it.balance_before.as_ref())
             .collect(),
         control: Vec::from_iter(wave.control.iter().filter_map(|it| it.balance.as_ref())),
+        role: whole_role(wave),
         is_recent: !wave.has_passed,
         may_ask: wave.may_ask,
     };
@@ -94,7 +97,21 @@ pub fn flow(wave: &Wave) -> Report {
     let report = stops
         .min_by_key(|it| !matches!(it.answer, CheckResult::Fail(_)))
         .unwrap_or(report);
-    ask_if_blind(wave, senders::judge(wave, report))
+    let report = senders::judge(wave, report);
+    match wave.is_return {
+        true => returns::ask_for_new_loss(wave, report),
+        false => ask_if_blind(wave, report),
+    }
+}
+
+/// See [`Rules::role`].
+fn whole_role(wave: &Wave) -> Option<Vec<&Balance>> {
+    let is_whole = wave.control_updated
+        && !wave.has_passed
+        && wave.members.len() < MEMBERS_MAX
+        && wave.control.len() < CONTROL_MAX;
+    let all = wave.members.iter().chain(&wave.control);
+    is_whole.then(|| all.map(|it| it.balance.as_ref()).collect())?
 }
 
 /// A check that has heard from no updated member cannot tell a change that works from one that loses everything.
@@ -149,12 +166,11 @@ impl<'a> Member<'a> {
                 return Some(status);
             }
 
-            let by_totals = comparison
-                .is_none()
+            let by_totals = (comparison.is_none() && !wave.is_return)
                 .then(|| judge_totals(agent, wave, usage))
                 .flatten();
-            let is_pending =
-                losses.is_pending || comparison.as_ref().is_some_and(Comparison::is_pending);
+            let is_pending = losses.is_pending
+                || !wave.is_return && comparison.as_ref().is_some_and(Comparison::is_pending);
             if is_pending || by_totals == Some(Status::Collecting) {
                 // Each of these waits ends by itself, unless the exports stop.
                 let overdue_ms = latest.to_ms + first_sample_ms(wave.interval_ms.unwrap_or(0));
@@ -164,6 +180,9 @@ impl<'a> Member<'a> {
             let has_exported = usage.iter().any(|it| it.exported() > 0.0);
             by_totals.or(Some(match has_exported {
                 _ if losses.was_losing => Status::WasLosing,
+                true if agent.balance.as_ref().is_some_and(Balance::hides_delivery) => {
+                    Status::Unverifiable
+                }
                 true => Status::Passed,
                 false => Status::Idle,
             }))
@@ -331,7 +350,12 @@ impl Finding {
         } else if peers::has_moved(wave, &difference) {
             difference.result = DifferenceResult::Asks;
         }
-        if difference.result == DifferenceResult::Asks && !wave.may_ask {
+        let cannot_stop = match difference.result {
+            DifferenceResult::Asks => !wave.may_ask,
+            DifferenceResult::Fails => wave.is_return,
+            _ => false,
+        };
+        if cannot_stop {
             difference.result = DifferenceResult::Stated;
         }
 

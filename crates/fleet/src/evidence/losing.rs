@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use otelconfig::read::model::{self, Trait};
+
 use super::{Agent, ITEMS_MIN, Status, Symptom, Wave};
 use crate::usage::Usage;
 use crate::usage::components::{Key, Kind};
@@ -74,7 +76,15 @@ impl Agent {
     fn known_share(&self, episode: &Episode, known: &KnownLosses) -> Option<f64> {
         let own = known.get(&key(episode));
         let of_drops = || known.get(&episode.component().to_string());
+        // The log does not say which process had an earlier wait, so only the opening of the wave tells.
+        let logged = || {
+            let id = &episode.key.as_ref()?.id;
+            self.known_losses
+                .get(&key(episode))
+                .filter(|_| model::Kind::Exporter.has(id, Trait::HandsOver))
+        };
         own.or_else(of_drops)
+            .or_else(logged)
             .or_else(|| self.wait_before_rename(episode, known))
             .copied()
     }

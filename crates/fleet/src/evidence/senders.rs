@@ -126,7 +126,7 @@ fn is_catching_up(episode: &Episode, applied_ms: u64) -> bool {
                 + (episode.seen_ms - episode.from_ms).max((PERSISTS_SECONDS * 1000.0) as u64)
 }
 
-fn last_applied_ms(wave: &Wave) -> Option<u64> {
+pub(super) fn last_applied_ms(wave: &Wave) -> Option<u64> {
     let applied = wave.members.iter().filter_map(|it| match it.progress {
         Progress::Running { applied_ms, .. } => Some(applied_ms),
         Progress::Pending | Progress::Gone => None,

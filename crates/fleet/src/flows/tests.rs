@@ -32,6 +32,7 @@ fn agent(role: &str, exporters: &str, rate: Option<u64>) -> Cohort {
         queue_size: 0,
         has_overflowed: false,
         bytes: 0,
+        by_protocol: vec![],
     };
     let exporters = ids.into_iter().map(|id| (Kind::Exporter, id));
     let export = Export {
@@ -159,11 +160,11 @@ fn folding_keeps_the_totals_and_shows_a_small_role_that_loses_data() {
 
 #[test]
 fn an_exporter_beyond_the_limit_of_components_is_unknown_and_not_zero() {
-    let exporters = Vec::from_iter((10..50).map(|n| format!("otlp/{n}: {{endpoint: h{n}}}")));
-    let lines = edges(&[agent("f/a", &exporters.join(", "), Some(5))], &[], 99);
+    let exporters = Vec::from_iter((100..400).map(|n| format!("otlp/{n}: {{endpoint: h{n}}}")));
+    let lines = edges(&[agent("f/a", &exporters.join(", "), Some(5))], &[], 999);
     assert_eq!(
-        [&lines[0], &lines[39]],
-        ["f/a > h10: 5 from 1/1", "f/a > h49: unknown from 0/1"]
+        [&lines[0], &lines[299]],
+        ["f/a > h100: 5 from 1/1", "f/a > h399: unknown from 0/1"]
     );
 }
 

@@ -22,6 +22,10 @@ pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {
             tally.was_losing,
             "could not deliver before the update either",
         ),
+        (
+            tally.unverifiable,
+            "sent to a load balancer whose counters cannot show delivery",
+        ),
     ];
     let groups = groups.into_iter().filter(|(agents, _)| *agents > 0);
     let groups = groups.map(|(agents, what)| format!("{} {what}", count(&agents.into())));

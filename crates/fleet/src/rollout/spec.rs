@@ -182,14 +182,14 @@ impl PlanSpec {
         }
     }
 
-    /// Adds the `flow` check to each gate that lacks it, for a revision with telemetry. A rollout back to an earlier
-    /// revision only observes it: that revision may legitimately send less, and an incident cannot wait for samples.
+    /// Adds the `flow` check to each gate that lacks it, for a revision with telemetry. The return of an overlay only
+    /// observes it, because that also undoes the overlay's open rollout, which must never ask.
     #[must_use]
-    pub fn with_flow(self, back: bool) -> Self {
-        self.with(&Check::Flow, back)
+    pub fn with_flow(self, returns_overlay: bool) -> Self {
+        self.with(&Check::Flow, returns_overlay)
     }
 
-    /// As [`PlanSpec::with_flow`], for a revision whose matches an overlay masks.
+    /// As [`PlanSpec::with_flow`], for a revision whose matches an overlay masks. Every return only observes it.
     #[must_use]
     pub fn with_leaks(self, back: bool) -> Self {
         self.with(&Check::Leaks, back)

@@ -68,6 +68,22 @@ pub struct Source {
     pub starts_at_beginning: bool,
     pub position: u32,
     pub is_local: bool,
+    #[serde(default)]
+    pub listens: bool,
+    #[serde(default)]
+    pub is_shared: bool,
+    /// Those that Muster has delivered, or that have had records.
+    #[serde(default)]
+    pub protocols: Vec<Protocol>,
+}
+
+/// One way in which senders reach a listener.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Protocol {
+    pub name: String,
+    /// 0 unless Muster has delivered it.
+    pub settings: u32,
+    pub traffic: Traffic,
 }
 
 /// A processor that could remove records.
@@ -86,6 +102,9 @@ pub struct Filter {
     pub is_settled: bool,
     /// The IDs of those before it.
     pub sources: Vec<String>,
+    /// The records that it does not pass on go back to their senders with an error.
+    #[serde(default)]
+    pub returns_errors: bool,
 }
 
 /// The exporters that send one signal to the same hosts.
@@ -105,6 +124,8 @@ pub struct Destination {
     /// A queue has requests, so what leaves says little about what arrives.
     pub has_queued: bool,
     pub is_derived: bool,
+    #[serde(default)]
+    pub hides_delivery: bool,
     /// The IDs of its own exporters, and of the components before them.
     pub exporters: Vec<String>,
     pub sources: Vec<String>,
@@ -128,6 +149,12 @@ impl Balance {
     pub fn signal(&self, signal: Signal) -> Option<&SignalBalance> {
         self.signals.iter().find(|it| it.signal == signal)
     }
+
+    /// Whether some of its records go to an exporter whose counters cannot show that they arrive.
+    pub fn hides_delivery(&self) -> bool {
+        let mut destinations = self.signals.iter().flat_map(|it| &it.destinations);
+        destinations.any(|it| it.hides_delivery && it.traffic.records > 0.0)
+    }
 }
 
 impl SignalBalance {
@@ -147,6 +174,18 @@ impl SignalBalance {
         self.sources.iter().find(|it| it.id == id)
     }
 
+    /// Of a source, or of a [protocol of one](Source::name_over).
+    pub fn inflow(&self, name: &str) -> Option<&Traffic> {
+        let of_protocol = || {
+            self.sources.iter().find_map(|source| {
+                let mut protocols = source.protocols.iter();
+                protocols.find(|it| source.name_over(it) == name)
+            })
+        };
+        let own = self.source(name).map(|it| &it.traffic);
+        own.or_else(|| Some(&of_protocol()?.traffic))
+    }
+
     pub fn filter(&self, id: &str) -> Option<&Filter> {
         self.filters.iter().find(|it| it.id == id)
     }
@@ -161,10 +200,22 @@ impl SignalBalance {
     }
 }
 
+impl Source {
+    /// Such as `otlp over http`.
+    pub fn name_over(&self, protocol: &Protocol) -> String {
+        format!("{} over {}", self.id, protocol.name)
+    }
+}
+
 impl Traffic {
     /// Whether it has records, and is not in a longer pause than usual.
     pub fn is_active(&self) -> bool {
         self.rate.mean > 0.0 && self.silent_seconds + JITTER_SECONDS < self.pause_seconds
+    }
+
+    /// About how many records its rate and its pauses rest on.
+    pub fn seen(&self) -> f32 {
+        self.rate.mean * self.observed_seconds.max(self.pause_seconds)
     }
 
     /// Whether it has been active for long enough to know its pauses.

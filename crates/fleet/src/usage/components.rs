@@ -1,12 +1,15 @@
 //! The rates of one collector's pipeline components.
 
 mod exported;
+mod protocols;
 mod streams;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use self::exported::Exported;
+pub use self::protocols::PROTOCOLS;
+use self::protocols::Protocols;
 pub(super) use self::streams::Measured;
 use super::account::Before;
 use super::counts::Queued;
@@ -14,21 +17,22 @@ use super::episodes::Activity;
 use super::stream::Stream;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
 use derive_more::Display;
-use otelconfig::read::model::Output;
+use otelconfig::read::model::{self, Output, Trait};
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
-pub const COMPONENTS_MAX: usize = 32;
+pub const COMPONENTS_MAX: usize = 255;
 
 /// Processors that have removed nothing are no part of the balance, and are kept only up to this many components.
 pub const SHOWN_MAX: usize = 24;
 
 /// The longest pause between two retries of an exporter, by default: 30 s and half as much jitter.
-const BACKOFF_SECONDS: f64 = 45.0;
+pub(super) const BACKOFF_SECONDS: f64 = 45.0;
 
-/// Distinct component lists in one [`Layouts`].
+/// Distinct component lists in one [`Layouts`], and the components of them all.
 const LAYOUTS_MAX: usize = 4096;
+const LAYOUT_KEYS_MAX: usize = 64 * LAYOUTS_MAX;
 
 /// A component's place in a pipeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
@@ -82,9 +86,12 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether it is an exporter that keeps its data from every backend.
+    /// Whether it counts as an exporter, but sends nothing to a backend. A connector or a processor with a queue does too.
     pub fn is_local(&self) -> bool {
-        self.kind == Kind::Exporter && Output::of(&self.id) <= Output::Printed
+        self.kind == Kind::Exporter
+            && (Output::of(&self.id) <= Output::Printed
+                || model::Kind::Connector.has(&self.id, Trait::Forwards)
+                || model::Kind::Processor.has(&self.id, Trait::Buffers))
     }
 }
 
@@ -102,6 +109,24 @@ pub struct Counters {
     pub has_overflowed: bool,
     /// That reached an exporter, of all its signals together. 0 if they are not counted.
     pub bytes: u64,
+    /// What a receiver accepted over each of the [`PROTOCOLS`]. It can be shorter than those.
+    pub by_protocol: Vec<u64>,
+}
+
+/// The numbers of components that have no counters, because a collector has too many.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Omitted {
+    pub all: u32,
+    pub processors: u32,
+}
+
+impl Omitted {
+    fn add(&mut self, key: &Key) {
+        self.all = self.all.saturating_add(1);
+        self.processors = self
+            .processors
+            .saturating_add((key.kind == Kind::Processor).into());
+    }
 }
 
 impl Counters {
@@ -115,6 +140,7 @@ impl Counters {
             queue_size: 0,
             has_overflowed: false,
             bytes: 0,
+            by_protocol: vec![],
         }
     }
 
@@ -163,6 +189,7 @@ impl Rates {
 #[derive(Default)]
 pub struct Layouts {
     lists: BTreeSet<Arc<[Key]>>,
+    keys: usize,
     pub(super) sources: super::counts::Names,
 }
 
@@ -171,7 +198,8 @@ impl Layouts {
         if let Some(shared) = self.lists.get(keys.as_slice()) {
             return Some(shared.clone());
         }
-        (self.lists.len() < LAYOUTS_MAX).then(|| {
+        (self.lists.len() < LAYOUTS_MAX && self.keys < LAYOUT_KEYS_MAX).then(|| {
+            self.keys += keys.len();
             let shared: Arc<[Key]> = keys.into();
             self.lists.insert(shared.clone());
             shared
@@ -181,6 +209,7 @@ impl Layouts {
     /// Frees those that no agent uses.
     pub fn sweep(&mut self) {
         self.lists.retain(|layout| Arc::strong_count(layout) > 1);
+        self.keys = self.lists.iter().map(|it| it.len()).sum();
         self.sources.sweep();
     }
 }
@@ -205,7 +234,8 @@ pub(super) struct Components {
     layout: Option<Arc<[Key]>>,
     slots: Box<[Slot]>,
     streams: Box<[Stream]>,
-    omitted: u32,
+    protocols: Protocols,
+    omitted: Omitted,
     /// Only those that may have a backlog.
     queues: Box<[Queue]>,
     /// One for each exporter's slot.
@@ -229,7 +259,8 @@ pub(super) struct Period {
 /// The components that an agent has rates for.
 pub struct Layout {
     keys: Arc<[Key]>,
-    has_omitted: bool,
+    /// No receiver or exporter was left out.
+    is_complete: bool,
 }
 
 /// The added rates of agents that have the same layout.
@@ -237,13 +268,6 @@ pub struct Sum<'a> {
     layout: &'a Layout,
     rates: Vec<[f64; 3]>,
     pub agents: u64,
-}
-
-impl Layout {
-    /// Processors are left out first.
-    fn is_complete(&self) -> bool {
-        !self.has_omitted || self.keys.iter().any(|it| it.kind == Kind::Processor)
-    }
 }
 
 impl<'a> Sum<'a> {
@@ -259,7 +283,7 @@ impl<'a> Sum<'a> {
     #[inline]
     pub fn has_layout(&self, layout: &Layout) -> bool {
         Arc::ptr_eq(&layout.keys, &self.layout.keys)
-            && layout.has_omitted == self.layout.has_omitted
+            && layout.is_complete == self.layout.is_complete
     }
 
     /// Adds one agent. Rates beyond its layout are ignored.
@@ -280,7 +304,7 @@ impl<'a> Sum<'a> {
 
     /// Whether no receiver or exporter was left out.
     pub fn is_complete(&self) -> bool {
-        self.layout.is_complete()
+        self.layout.is_complete
     }
 }
 
@@ -297,7 +321,7 @@ impl Components {
     pub(super) fn latest(&self) -> Option<(Layout, impl ExactSizeIterator<Item = [f32; 3]>)> {
         let layout = Layout {
             keys: self.layout.clone()?,
-            has_omitted: self.omitted > 0,
+            is_complete: self.omitted.all <= self.omitted.processors,
         };
         let rates = |(at, slot): (usize, &Slot)| {
             [
@@ -313,12 +337,12 @@ impl Components {
     /// sum of those rates.
     pub(super) fn update(
         &mut self,
-        (reported, omitted): (Vec<Counters>, u32),
+        (reported, mut omitted): (Vec<Counters>, Omitted),
         period: Period,
         rejected: impl Fn(&Key) -> f64,
         layouts: &mut Layouts,
     ) -> f64 {
-        let (counters, left_out) = self.select(reported, period);
+        let counters = self.select(reported, period, &mut omitted);
 
         let mut all_rejected = 0.0;
         let mut slots = Vec::with_capacity(counters.len());
@@ -343,33 +367,39 @@ impl Components {
         self.queues =
             (queues.filter_map(|(now, slot)| self.queue(now, slot, period.seconds))).collect();
         self.exported = self.next_exported(&counters, &slots, period);
+        self.update_protocols(&counters, period);
         self.advance_clock(period);
 
         let keys: Vec<Key> = counters.into_iter().map(|counters| counters.key).collect();
         if self.layout.as_deref() != Some(&keys) {
             self.layout = layouts.intern(keys);
         }
-        self.omitted = omitted.saturating_add(left_out);
+        self.omitted = omitted;
         overwrite(&mut self.slots, &slots);
         overwrite(&mut self.streams, &streams);
         if self.layout.is_none() {
-            self.omitted = self.omitted.saturating_add(self.slots.len() as u32);
-            (self.slots, self.streams, self.exported) = Default::default();
+            self.omitted.all = omitted.all.saturating_add(self.slots.len() as u32);
+            (self.slots, self.streams, self.exported, self.protocols) = Default::default();
         }
         all_rejected
     }
 
-    /// The counters to keep, in the order of their keys, and the number of those that are over the limit.
-    fn select(&self, mut counters: Vec<Counters>, period: Period) -> (Vec<Counters>, u32) {
-        let reported = counters.len();
-        if reported > SHOWN_MAX {
+    /// The counters to keep, in the order of their keys. It adds those that are over the limit to `omitted`.
+    fn select(
+        &self,
+        mut counters: Vec<Counters>,
+        period: Period,
+        omitted: &mut Omitted,
+    ) -> Vec<Counters> {
+        if counters.len() > SHOWN_MAX {
             let is_passive =
                 |it: &Counters| it.key.kind == Kind::Processor && it.passed == it.other;
             counters.sort_by_key(|it| (it.key.kind == Kind::Processor, is_passive(it)));
             let needed = counters.iter().filter(|it| !is_passive(it)).count();
-            counters.truncate(needed.clamp(SHOWN_MAX, COMPONENTS_MAX));
+            for it in counters.drain(needed.clamp(SHOWN_MAX, COMPONENTS_MAX)..) {
+                omitted.add(&it.key);
+            }
         }
-        let left_out = (reported - counters.len()) as u32;
         counters.sort_by(|a, b| a.key.cmp(&b.key));
 
         // A collector leaves out a counter that is zero. A source that a restart has silenced must not be forgotten.
@@ -392,7 +422,7 @@ impl Components {
         if counters.len() > present {
             counters.sort_by(|a, b| a.key.cmp(&b.key));
         }
-        (counters, left_out)
+        counters
     }
 
     /// A component's slot after this export, without its rates, and what it has counted in the interval.
@@ -429,14 +459,16 @@ impl Components {
     }
 
     fn slot(&self, key: &Key) -> Option<&Slot> {
-        self.slots
-            .get(self.layout.as_ref()?.binary_search(key).ok()?)
+        self.slots.get(self.position(key)?)
+    }
+
+    fn position(&self, key: &Key) -> Option<usize> {
+        self.layout.as_ref()?.binary_search(key).ok()
     }
 
     /// Whether no receiver or exporter was left out.
     pub(super) fn is_complete(&self) -> bool {
-        self.latest()
-            .is_some_and(|(layout, _)| layout.is_complete())
+        self.latest().is_some_and(|(layout, _)| layout.is_complete)
     }
 
     /// An exporter's queue, unless requests in flight can explain its size. `self` still has the previous interval.
@@ -555,7 +587,7 @@ impl Components {
     }
 
     pub(super) fn omitted(&self) -> u32 {
-        self.omitted
+        self.omitted.all
     }
 
     #[cfg(test)]

@@ -3,7 +3,9 @@
 use std::fmt;
 
 use super::Usage;
-use super::components::{COMPONENTS_MAX, Key, Signal};
+use super::components::{BACKOFF_SECONDS, COMPONENTS_MAX, Key, Kind, Signal};
+use super::errors::Log;
+use super::wiring::Wiring;
 
 /// A fault persists once exports have shown it for this long. That covers an exporter's first retry.
 pub const PERSISTS_SECONDS: f64 = 10.0;
@@ -254,6 +256,49 @@ impl Episodes {
         }
         if self.current.len() < COMPONENTS_MAX {
             self.current.push(episode);
+        }
+    }
+
+    /// Adds the waits of the exporters whose counters hide them. Those log each request that they will retry.
+    pub fn add_logged_waits(&mut self, log: &Log, wiring: &Wiring, now_ms: u64) {
+        let retries = log
+            .entries()
+            .iter()
+            .filter(|it| !it.message.is_warning && it.rejected == 0);
+        for entry in retries.filter(|it| it.last_ms > self.started_ms) {
+            let (id, from_ms) = (
+                &entry.message.component,
+                entry.first_ms.max(self.started_ms),
+            );
+            let is_hiding = |signal: &Signal| {
+                wiring
+                    .signal(*signal)
+                    .exporters
+                    .get(&**id)
+                    .is_some_and(|it| it.hides_delivery)
+            };
+            let Some(signal) = Signal::ALL.into_iter().find(is_hiding) else {
+                continue;
+            };
+
+            self.current.push(Episode {
+                key: Some(Key {
+                    kind: Kind::Exporter,
+                    id: id.to_string(),
+                    signal,
+                }),
+                fault: Fault::Stalls,
+                failed: 0.0,
+                passed: 0.0,
+                // Its other backends may work, and a rollback would drop the queue of this one.
+                has_worked: true,
+                is_open: now_ms < entry.last_ms + (BACKOFF_SECONDS * 1000.0) as u64,
+                lasted_seconds: (entry.last_ms - from_ms) as f64 / 1000.0,
+                quiet_seconds: 0.0,
+                from_ms,
+                seen_ms: from_ms,
+                to_ms: entry.last_ms,
+            });
         }
     }
 

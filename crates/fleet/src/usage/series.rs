@@ -4,9 +4,12 @@ mod losses;
 
 use super::Usage;
 use super::account::Account;
-use super::components::{Components, Counters, Key, Kind, Layout, Layouts, Period, Rates, Signal};
+use super::components::{
+    Components, Counters, Key, Kind, Layout, Layouts, Omitted, Period, Rates, Signal,
+};
 use super::counts::{self, Counts, Queued, Reading, Step};
 use super::episodes::Episodes;
+use super::touched::Inflow;
 use super::wiring::Wiring;
 use crate::queues::Queue;
 
@@ -85,7 +88,7 @@ impl Totals {
 pub struct Export {
     pub totals: Totals,
     pub components: Vec<Counters>,
-    pub omitted_components: u32,
+    pub omitted_components: Omitted,
     pub readings: Vec<Reading>,
     /// On the server's clock.
     pub received_ms: u64,
@@ -418,6 +421,17 @@ impl Series {
 
     pub(super) fn pipeline(&self) -> &Components {
         &self.components
+    }
+
+    /// What each receiver has lately accepted. Empty once the figures are no longer current.
+    pub fn inflows(&self, now_ms: u64) -> Vec<Inflow> {
+        let receivers = self.components.all_measured(Kind::Receiver);
+        let current = receivers.filter(|_| now_ms <= self.current_until_ms);
+        let inflows = current.filter_map(|(key, measured)| {
+            let rate = measured.stream.rate(self.components.age_seconds, 0.0).mean;
+            (rate > 0.0).then(|| Inflow::new(key.signal, &key.id, rate))
+        });
+        inflows.collect()
     }
 
     /// Forgets the silent receivers that the running config does not have.

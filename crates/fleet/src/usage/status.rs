@@ -257,7 +257,14 @@ fn losses(series: &Series, setup: Setup<'_>, from_ms: u64, to_ms: u64) -> Vec<Tr
     let mut all: Vec<Trouble> = Vec::new();
     for loss in recent_losses(series) {
         let is_persistent = |key: &Key| setup.running.persistent().any(|id| id == key.id);
+        let exporter = |key: &Key| setup.wiring.signal(key.signal).exporters.get(&key.id);
+        let has_fallback = loss
+            .key
+            .as_ref()
+            .and_then(exporter)
+            .is_some_and(|it| it.has_fallback);
         let problem = match loss.cause {
+            Cause::Dropped if has_fallback => continue,
             Cause::Rejected => Problem::Rejected,
             // A persistent queue counts the requests that a stop has interrupted, but keeps them.
             Cause::Stopped(Before::Waiting | Before::Neither)
@@ -375,6 +382,9 @@ fn stopped_sources(series: &Series, wiring: &Wiring, exported_ms: u64) -> Vec<Tr
     let mut all = Vec::new();
     for (key, Measured { stream, .. }) in pipeline.all_measured(Kind::Receiver) {
         let receiver = wiring.signal(key.signal).receivers.get(&key.id);
+        if receiver.is_some_and(|it| it.is_shared) {
+            continue;
+        }
         let pause = stream.longest_pause_seconds + pipeline.interval_seconds;
         let pause = pause.max(receiver.map_or(0.0, |it| it.period_seconds));
 

@@ -8,6 +8,7 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use otelconfig::add::telemetry::hides_delivery;
 use otelconfig::read::host::own_receivers;
 use otelconfig::read::model::{self, Config, Trait};
 use otelconfig::value::Value;
@@ -15,7 +16,7 @@ use otelconfig::value::Value;
 use self::paths::{Network, Paths};
 use self::settings::{Documents, Settings};
 pub(super) use self::settings::{combine, fingerprint};
-use super::components::Signal;
+use super::components::{PROTOCOLS, Signal};
 
 /// A config with more pipelines is not compared.
 const PIPELINES_MAX: usize = 256;
@@ -57,6 +58,11 @@ pub struct Receiver {
     pub position: u32,
     /// Only a local file puts it into a pipeline.
     pub is_local: bool,
+    pub listens: bool,
+    /// Of the written settings of each of the [`PROTOCOLS`], or 0 if those lack it.
+    pub protocols: [u32; PROTOCOLS.len()],
+    /// The role's collectors divide its records among them, and a restart can move them to another.
+    pub is_shared: bool,
     /// By exporter, the most copies of one record that it can get.
     pub exporters: BTreeMap<String, u32>,
     /// The fewest copies that all exporters together get of a record that reaches any.
@@ -88,6 +94,10 @@ pub struct Exporter {
     pub hold_seconds: f32,
     /// It sends to a receiver of its own collector that feeds it, so its records never leave.
     pub loops: bool,
+    /// It counts a record as sent once that is in a queue without counters.
+    pub hides_delivery: bool,
+    /// What it fails to send goes back to a `failover` connector, which tries another exporter.
+    pub has_fallback: bool,
 }
 
 impl Wiring {
@@ -183,8 +193,21 @@ impl SignalWiring {
             exporter.upstream = combine(exporter.upstream, [feed.all, settings.fingerprint()]);
             exporter.is_derived |= feed.is_derived;
             exporter.hold_seconds = settings.hold_seconds();
+            exporter.hides_delivery = settings.both().all(|it| hides_delivery(id, Some(it)));
+            exporter.has_fallback = returns_errors_to_failover(pipeline)
+                && settings
+                    .both()
+                    .any(|it| it.at(&["sending_queue", "enabled"]) == Some(&Value::Bool(false)));
         }
     }
+}
+
+fn returns_errors_to_failover(pipeline: model::Pipeline<'_>) -> bool {
+    let mut processors = pipeline.stage(model::Kind::Processor).visible();
+    pipeline
+        .stage(model::Kind::Receiver)
+        .has_only(|id| model::type_of(id) == "failover")
+        && !processors.any(|id| model::Kind::Processor.has(id, Trait::Buffers))
 }
 
 impl Receiver {
@@ -198,6 +221,9 @@ impl Receiver {
             starts_at_beginning: settings.starts_at_beginning(),
             position: settings.position(),
             is_local: settings.is_local(),
+            listens: model::Kind::Receiver.has(settings.id, Trait::Listens),
+            protocols: PROTOCOLS.map(|it| settings.protocol(it)),
+            is_shared: settings.is_shared(),
             ..Receiver::default()
         }
     }

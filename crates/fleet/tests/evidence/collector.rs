@@ -111,6 +111,19 @@ impl Reporter {
         }
     }
 
+    /// `protocol` is an index into `PROTOCOLS`.
+    pub fn accept_over(&mut self, id: &str, signal: Signal, protocol: usize, records: u64) {
+        self.accept(id, signal, records);
+        let counts = &mut self.counters(key(Kind::Receiver, id, signal)).by_protocol;
+        counts.resize(counts.len().max(protocol + 1), 0);
+        counts[protocol] += records;
+    }
+
+    pub fn refuse(&mut self, id: &str, signal: Signal, records: u64) {
+        self.counters(key(Kind::Receiver, id, signal)).other += records;
+        self.totals.items[1] += records;
+    }
+
     pub fn process(&mut self, id: &str, signal: Signal, incoming: u64, outgoing: u64) {
         if incoming > 0 {
             let counters = self.counters(key(Kind::Processor, id, signal));

@@ -45,6 +45,7 @@ impl Collector {
             queue_size: 0,
             has_overflowed: false,
             bytes: 0,
+            by_protocol: vec![],
         };
         self.components = keys.map(counters).into();
         self.go_on(minutes)

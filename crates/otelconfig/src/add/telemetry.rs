@@ -16,7 +16,7 @@ mod blind;
 mod bytes;
 mod logs;
 
-pub use blind::{blind_spots, hidden_bytes, hides_counts, why_ignored};
+pub use blind::{blind_spots, hidden_bytes, hides_counts, hides_delivery, why_ignored};
 pub(crate) use bytes::views;
 pub use bytes::{FIRST_WITH_BYTES, FIRST_WITH_VIEWS, remove_views};
 pub use logs::{exports_log_elsewhere, quoted_data, remove_log_exporter};

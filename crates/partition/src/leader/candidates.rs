@@ -6,6 +6,7 @@ use fleet::desired_state::{Earlier, Epoch, RevisionNumber, Snapshot, SnapshotRol
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
+use fleet::usage::touched::Inflow;
 use fleet::waves;
 use otelconfig::add::addon::Set;
 use otelconfig::collector::{self, Need};
@@ -105,6 +106,9 @@ pub struct Candidate {
     /// Its token, if its role in the revision has yet to accept that.
     #[serde(default)]
     pub new_token: Option<String>,
+    /// What its receivers accept now.
+    #[serde(default)]
+    pub inflows: Vec<Inflow>,
 }
 
 /// The rollout for which candidates are chosen.
@@ -158,7 +162,18 @@ impl Partition {
             .collect();
         let (usages, now_ms) = (self.usages(), crate::ledger::now_ms());
         for candidate in &mut candidates {
-            candidate.sound &= !usages.is_troubled(candidate.uid, now_ms);
+            // The flow check could not judge a canary that sends no metrics. One that lacks the default can have its family's.
+            let series = usages.series(candidate.uid);
+            let role = candidate
+                .role
+                .and_then(|at| roles.get(at as usize)?.combinations());
+            let lacking = role.map_or(Abilities::NONE, |it| {
+                it.abilities().without(candidate.abilities)
+            });
+            let is_blind = lacking.contains(Abilities::OWN_METRICS) && series.is_none();
+
+            candidate.sound &= !is_blind && !usages.is_troubled(candidate.uid, now_ms);
+            candidate.inflows = series.map(|it| it.inflows(now_ms)).unwrap_or_default();
         }
         candidates
     }
@@ -227,9 +242,6 @@ impl Selection<'_> {
             candidate.addons = Set::selecting(&all.addons, &facts);
             candidate.new_addons = all.new_for(&facts, stable);
             candidate.abilities = agent.abilities_in(family, role);
-            // The flow check could not judge a canary that sends no metrics.
-            let lacking = all.abilities().without(candidate.abilities);
-            candidate.sound &= !lacking.contains(Abilities::OWN_METRICS);
         }
         candidate.need = role.need(row, row.accepts_packages(), row.installed);
         if candidate.need == Some(Need::Package)
@@ -406,6 +418,7 @@ impl Candidate {
             taken_from: None,
             returns_to: None,
             new_token: None,
+            inflows: vec![],
             need: None,
             has_earlier_package: collector.is_some_and(|it| it.package_for(row).is_some()),
             installed_version: collector

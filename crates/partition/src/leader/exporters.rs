@@ -7,6 +7,7 @@ use fleet::desired_state::Desired;
 use fleet::queues::Exporters;
 use fleet::usage::balance::{self, Balance};
 use fleet::usage::ends::Ends;
+use fleet::usage::episodes::Episodes;
 use fleet::usage::wiring::Wiring;
 use otelconfig::judge::restart::abandoned_queues;
 use otelconfig::value::Value;
@@ -129,6 +130,22 @@ impl Partition {
             version: &version,
         };
         Balance::of(self.usages().series(uid)?, configs)
+    }
+
+    /// When an agent's receivers and exporters have failed, by its counters and by its log.
+    pub fn episodes(&self, uid: Uid) -> Episodes {
+        let has_log = self.usages().logs().contains_key(&uid);
+        let wiring = has_log.then(|| self.wiring(uid)).flatten();
+
+        let usages = self.usages();
+        let mut episodes = usages
+            .series(uid)
+            .map(|it| it.episodes().clone())
+            .unwrap_or_default();
+        if let Some((log, wiring)) = usages.logs().get(&uid).zip(wiring) {
+            episodes.add_logged_waits(log, &wiring, crate::ledger::now_ms());
+        }
+        episodes
     }
 
     /// The IDs of the exporters whose disk queue the `next` config does not open.

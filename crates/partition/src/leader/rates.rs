@@ -135,6 +135,7 @@ mod tests {
             queue_size: 0,
             has_overflowed: false,
             bytes: 0,
+            by_protocol: vec![],
         };
         let export = Export {
             totals: Totals {

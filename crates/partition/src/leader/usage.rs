@@ -11,7 +11,7 @@ use std::sync::Arc;
 use fleet::flows::Cohort;
 use fleet::reasons::DeliveryFilter;
 use fleet::usage::Usage;
-use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal, Sum};
+use fleet::usage::components::{Counters, Key, Kind, Layouts, Omitted, Signal, Sum};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
@@ -366,7 +366,10 @@ fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
             queue_fill: sample.queue_fill,
         },
         components: sample.components.into_iter().filter_map(counters).collect(),
-        omitted_components: sample.omitted_components,
+        omitted_components: Omitted {
+            all: sample.omitted_components,
+            processors: sample.omitted_processors,
+        },
         readings: sample.counts.into_iter().filter_map(reading).collect(),
         received_ms: now_ms.saturating_sub(sample.age_ms.into()),
         reported_start_ms,
@@ -414,5 +417,6 @@ fn counters(component: ComponentSample) -> Option<Counters> {
         queue_size: component.queue_size,
         has_overflowed: component.has_overflowed,
         bytes: component.bytes,
+        by_protocol: component.by_protocol,
     })
 }

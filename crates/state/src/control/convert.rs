@@ -745,7 +745,7 @@ pub fn rollout(stored: &store::Rollout, mut after: impl FnMut(&str) -> Vec<Strin
     };
     let plan = stored.plan.as_ref().map_or_else(default_plan, plan_spec);
     let plan = match stored.flow_by_default {
-        true => plan.with_flow(stored.back),
+        true => plan.with_flow(stored.back && !stored.parent.is_empty()),
         false => plan,
     };
     Rollout {

@@ -1,7 +1,7 @@
 //! Stores the balance that a sampled agent had before its wave, and reads it back.
 
 use fleet::usage::balance::{
-    Balance, Destination, Filter, Remainder, SignalBalance, Source, Traffic,
+    Balance, Destination, Filter, Protocol, Remainder, SignalBalance, Source, Traffic,
 };
 use fleet::usage::components::Signal;
 use fleet::usage::stream::Level;
@@ -25,6 +25,14 @@ pub(super) fn limit_size(sample: &mut store::WaveSample) {
 }
 
 pub(super) fn to_store(balance: Balance) -> store::FlowBalance {
+    let protocol = |it: Protocol| {
+        (it.traffic.rate.mean > 0.0).then(|| store::ProtocolBalance {
+            name: it.name,
+            settings: it.settings,
+            traffic: Some(traffic_to_store(it.traffic)),
+        })
+    };
+
     let source = |it: Source| store::SourceBalance {
         id: it.id,
         settings: it.settings,
@@ -35,6 +43,8 @@ pub(super) fn to_store(balance: Balance) -> store::FlowBalance {
         starts_at_beginning: it.starts_at_beginning,
         position: it.position,
         is_local: it.is_local,
+        listens: it.listens,
+        protocols: it.protocols.into_iter().filter_map(protocol).collect(),
     };
 
     let filter = |it: Filter| store::FilterBalance {
@@ -70,6 +80,12 @@ pub(super) fn to_store(balance: Balance) -> store::FlowBalance {
 }
 
 pub(super) fn from_store(stored: store::FlowBalance) -> Balance {
+    let protocol = |it: store::ProtocolBalance| Protocol {
+        name: it.name,
+        settings: it.settings,
+        traffic: traffic(it.traffic.unwrap_or_default()),
+    };
+
     let source = |it: store::SourceBalance| Source {
         id: it.id,
         settings: it.settings,
@@ -80,6 +96,8 @@ pub(super) fn from_store(stored: store::FlowBalance) -> Balance {
         starts_at_beginning: it.starts_at_beginning,
         position: it.position,
         is_local: it.is_local,
+        listens: it.listens,
+        protocols: it.protocols.into_iter().map(protocol).collect(),
         ..Source::default()
     };
 

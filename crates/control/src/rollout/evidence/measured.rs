@@ -28,9 +28,10 @@ const TOP_UP_MS: u64 = 10_000;
 pub(super) struct WaveReplies<'a> {
     sample: Cow<'a, store::WaveSample>,
     checks: Vec<Check>,
-    /// See [`evidence::Wave`] for these three.
+    /// See [`evidence::Wave`] for these four.
     accepted: BTreeSet<String>,
     may_ask: bool,
+    is_return: bool,
     needs_metrics: bool,
     members: Vec<Agent>,
     extra: Vec<Agent>,
@@ -92,6 +93,7 @@ impl WaveMeasurement {
             .iter()
             .any(|it| it.check == Check::Flow && !it.observe);
         let may_ask = is_enforced && !is_urgent && !stored.back;
+        let is_return = is_enforced && stored.back && stored.parent.is_empty();
 
         let needs_metrics = setup.needs_metrics(cx, stored, role, *wave);
 
@@ -137,6 +139,7 @@ impl WaveMeasurement {
                 checks,
                 accepted,
                 may_ask,
+                is_return,
                 needs_metrics,
                 members,
                 extra,
@@ -217,6 +220,7 @@ impl WaveMeasurement {
             checks,
             accepted,
             may_ask,
+            is_return,
             needs_metrics,
             control,
             leaks,
@@ -236,6 +240,7 @@ impl WaveMeasurement {
             declared,
             accepted,
             may_ask,
+            is_return,
             needs_metrics,
             senders: senders.cloned().unwrap_or_default(),
             has_passed: sample.passed,

@@ -6,7 +6,6 @@ use fleet::bucket::Bucket;
 use fleet::evidence::{Agent, Baseline, Mean, Progress, known_losses, running_since};
 use fleet::flows::address::{ADDRESSES, declared};
 use fleet::usage::components::COMPONENTS_MAX;
-use fleet::usage::episodes::Episodes;
 use itertools::Itertools;
 use primitives::selector::Facts;
 use proto::store::{self, Link};
@@ -56,12 +55,6 @@ pub(super) fn offered_ms(row: &Row) -> u64 {
     restarted.map_or(0, |delivery| delivery.offered_ms)
 }
 
-fn episodes(partition: &Partition, uid: Uid) -> Episodes {
-    let usages = partition.usages();
-    let episodes = usages.series(uid).map(|series| series.episodes().clone());
-    episodes.unwrap_or_default()
-}
-
 pub(super) fn converged_ms(row: &Row) -> u64 {
     row.delivery
         .as_ref()
@@ -84,7 +77,7 @@ impl ChooseSample {
         let since_ms = running_since(&usage, member.offered_ms, member.converged_ms);
         let baseline = Baseline::of(&usage, since_ms, self.now_ms);
         let baseline = baseline.filter(|_| !member.has_regressed);
-        let known = baseline.map(|_| known_losses(&episodes(partition, uid).current));
+        let known = baseline.map(|_| known_losses(&partition.episodes(uid).current));
         let balance = baseline.and_then(|_| partition.balance(uid));
         store::SampledAgent {
             known_losses: known.unwrap_or_default(),
@@ -214,7 +207,7 @@ impl Query for ReadSample {
                 Progress::Pending => None,
                 _ => partition.balance(uid),
             },
-            episodes: episodes(partition, uid),
+            episodes: partition.episodes(uid),
             progress,
             usage: partition.usage(uid),
         };

@@ -39,7 +39,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         failed: tally.failed,
         idle: tally.idle,
         waiting: tally.pending + tally.collecting,
-        no_baseline: tally.no_baseline + tally.was_losing,
+        no_baseline: tally.no_baseline + tally.was_losing + tally.unverifiable,
         no_samples: tally.no_samples,
         control,
         control_affected,

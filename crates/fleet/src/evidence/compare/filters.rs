@@ -64,6 +64,11 @@ impl<'a> Pair<'a> {
             kept.extend(before.map(|it| &it.id));
 
             let result = match before {
+                _ if after.returns_errors => None,
+                _ if self.newly_removes_a_source(before, after) => Some(self.after_seconds(
+                    self.settle_seconds(after, CONFIRM_SECONDS),
+                    DifferenceResult::Asks,
+                )),
                 Some(before) if before.settings == after.settings => {
                     self.judge_unedited(before, after)
                 }
@@ -97,6 +102,28 @@ impl<'a> Pair<'a> {
         for destination in &self.after.destinations {
             self.check_declared(destination);
         }
+    }
+
+    /// Whether an edit has made it remove every record of its sources, which have no other way out. That can be a small part
+    /// of what their destination gets.
+    fn newly_removes_a_source(&self, before: Option<&Filter>, after: &Filter) -> bool {
+        let is_edited = before.is_none_or(|it| it.settings != after.settings && it.kept.mean > 0.0);
+        let has_no_other_way = |id: &String| {
+            let mut destinations = self
+                .after
+                .destinations
+                .iter()
+                .filter(|it| it.sources.contains(id));
+            self.before.source(id).is_some_and(|it| it.copies > 0)
+                && self.after.source(id).is_some_and(|it| it.copies == 1)
+                && destinations.all(|it| it.filters.contains(&after.id))
+        };
+        is_edited
+            && after.kept.mean == 0.0
+            && after.records >= ITEMS_MIN
+            && !self.is_declared(&after.id, 0.0)
+            && self.required(1.0) == 1.0
+            && after.sources.iter().any(has_no_other_way)
     }
 
     /// For an edited filter. One that only has other sources than before must also be beyond its own variation.

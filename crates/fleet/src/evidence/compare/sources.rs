@@ -7,7 +7,7 @@ use super::{
     is_worth_waiting,
 };
 use crate::evidence::{Difference, DifferenceKind, DifferenceResult, ITEMS_MIN};
-use crate::usage::balance::Source;
+use crate::usage::balance::{Balance, Source};
 
 impl<'a> Pair<'a> {
     /// A renamed source has the same settings.
@@ -47,7 +47,10 @@ impl<'a> Pair<'a> {
             kept.push(&before.id);
             self.check_copies(before, after);
             if self.is_own {
-                self.check_volume(before, after);
+                if !self.is_elsewhere(after) {
+                    self.check_volume(before, after);
+                }
+                self.check_protocols(before, after);
                 self.check_position(before, after);
             }
         }
@@ -60,6 +63,26 @@ impl<'a> Pair<'a> {
         {
             self.state_source(Some(before), None);
         }
+    }
+
+    /// Whether other collectors of the role may have taken over the records of a source that they share.
+    fn is_elsewhere(&self, source: &Source) -> bool {
+        let has_records = |balance: &&Balance| {
+            let own = balance
+                .signal(self.signal)
+                .and_then(|it| it.source(&source.id));
+            own.is_some_and(|it| it.traffic.records > 0.0 && it.traffic.is_active())
+        };
+        source.is_shared
+            && self
+                .rules
+                .role
+                .as_ref()
+                .is_none_or(|all| all.iter().any(has_records))
+    }
+
+    pub(super) fn may_fall_silent(&self, source: &Source) -> bool {
+        self.may_drop_all() || self.is_declared(&source.id, 0.0)
     }
 
     fn source_difference(&self, before: Option<&Source>, after: Option<&Source>) -> Difference {
@@ -85,10 +108,11 @@ impl<'a> Pair<'a> {
         let is_unseen = |it: &Source| {
             self.is_own && it.is_local && it.traffic.is_active() && !self.is_declared(&it.id, 0.0)
         };
-        let result = match before.is_some_and(is_unseen) {
-            true => DifferenceResult::Asks,
-            false => DifferenceResult::Stated,
-        };
+        let result =
+            match before.is_some_and(|it| is_unseen(it) || self.is_own && self.is_closed(it)) {
+                true => DifferenceResult::Asks,
+                false => DifferenceResult::Stated,
+            };
         self.found.differences.push(Difference {
             result,
             ..self.source_difference(before, after)
@@ -188,8 +212,7 @@ impl<'a> Pair<'a> {
         after: &Source,
         is_touched: bool,
     ) -> Option<DifferenceResult> {
-        let is_excused = self.may_drop_all() || self.is_declared(&after.id, 0.0);
-        if !before.traffic.is_active() || is_excused {
+        if !before.traffic.is_active() || self.may_fall_silent(after) {
             return None;
         }
 
@@ -197,9 +220,7 @@ impl<'a> Pair<'a> {
             before.traffic.is_steady() || before.period_seconds > 0.0 && !after.reads_files;
 
         // A handful of records tells neither its rate nor its pauses.
-        let usual = before.traffic;
-        let seen = usual.rate.mean * usual.observed_seconds.max(usual.pause_seconds);
-        if !is_steady && seen < ITEMS_MIN {
+        if !is_steady && before.traffic.seen() < ITEMS_MIN {
             return None;
         }
 

@@ -6,7 +6,7 @@ use crate::evidence::{Report, Status, Wave, count, first_sample_ms};
 use crate::reasons::{describe_control_group, describe_loss};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
-use crate::usage::episodes::Episode;
+use crate::usage::episodes::{Episode, Fault};
 
 /// The report of a wave that losses fail or hold. `None` if they do neither.
 pub(super) fn judge(wave: &Wave, members: &[Member<'_>], report: &Report) -> Option<Report> {
@@ -40,7 +40,15 @@ pub(super) fn judge(wave: &Wave, members: &[Member<'_>], report: &Report) -> Opt
         control_affected,
         ..report.clone()
     };
-    let problem = describe_loss(episode, count(losing), judged);
+    let mut problem = describe_loss(episode, count(losing), judged);
+    let refused = episode.signal().filter(|_| episode.fault == Fault::Refuses);
+    if let Some(id) = refused.and_then(|signal| {
+        members
+            .iter()
+            .find_map(|it| it.agent.failing_processor(signal))
+    }) {
+        problem += &format!(", because processor {id} returns errors");
+    }
     let comparison = describe_control_group(&report, wave.control_updated);
     Some(report.with(answer, format!("{problem}. {comparison}")))
 }

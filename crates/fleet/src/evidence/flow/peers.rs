@@ -7,7 +7,7 @@ use crate::usage::balance::{Balance, Traffic};
 fn traffic<'a>(balance: &'a Option<Balance>, difference: &Difference) -> Option<&'a Traffic> {
     let balance = balance.as_ref()?.signal(difference.signal)?;
     match difference.kind {
-        DifferenceKind::Source => Some(&balance.source(&difference.name)?.traffic),
+        DifferenceKind::Source => balance.inflow(&difference.name),
         DifferenceKind::Destination => Some(&balance.destination(&difference.name)?.traffic),
         _ => None,
     }

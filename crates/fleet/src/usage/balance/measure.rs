@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use otelconfig::judge::drops::is_filter;
 
 use super::{
-    Balance, Destination, Filter, JITTER_SECONDS, Remainder, SignalBalance, Source, Traffic,
+    Balance, Destination, Filter, JITTER_SECONDS, Protocol, Remainder, SignalBalance, Source,
+    Traffic,
 };
 use crate::queues::IN_FLIGHT_DEFAULT;
-use crate::usage::components::{COMPONENTS_MAX, Components, Key, Kind, Measured, Signal};
+use crate::usage::components::{
+    COMPONENTS_MAX, Components, Key, Kind, Measured, PROTOCOLS, Signal,
+};
 use crate::usage::ends::Ends;
 use crate::usage::series::Series;
 use crate::usage::stream::Level;
@@ -84,11 +87,15 @@ impl<'a> Configs<'a> {
 
 impl Reader<'_> {
     fn measured(&self, kind: Kind, id: &str) -> Option<Measured> {
-        self.pipeline.measured(&Key {
+        self.pipeline.measured(&self.key(kind, id))
+    }
+
+    fn key(&self, kind: Kind, id: &str) -> Key {
+        Key {
             kind,
             id: id.to_owned(),
             signal: self.signal,
-        })
+        }
     }
 
     fn balance(&self) -> SignalBalance {
@@ -121,8 +128,8 @@ impl Reader<'_> {
         balance
     }
 
-    fn traffic(&self, kind: Kind, id: &str, period_seconds: f32) -> Traffic {
-        let measured = self.measured(kind, id).unwrap_or_default();
+    fn traffic(&self, measured: Option<Measured>, period_seconds: f32) -> Traffic {
+        let measured = measured.unwrap_or_default();
         let (stream, age_seconds) = (measured.stream, self.pipeline.age_seconds);
         let records = (measured.passed + measured.other) as f32;
         let pause_seconds = stream.recent_pause_seconds + self.pipeline.interval_seconds;
@@ -169,7 +176,7 @@ impl Reader<'_> {
             id: id.to_owned(),
             settings: receiver.settings,
             schedule: receiver.schedule,
-            traffic: self.traffic(Kind::Receiver, id, receiver.period_seconds),
+            traffic: self.traffic(self.measured(Kind::Receiver, id), receiver.period_seconds),
             copies,
             copied_to: self.configs.destination(exporter).to_owned(),
             period_seconds: receiver.period_seconds,
@@ -177,7 +184,50 @@ impl Reader<'_> {
             starts_at_beginning: receiver.starts_at_beginning,
             position: receiver.position,
             is_local: receiver.is_local,
+            listens: receiver.listens,
+            is_shared: receiver.is_shared,
+            protocols: self.protocols(id, receiver),
         }
+    }
+
+    fn protocols(&self, id: &str, receiver: &Receiver) -> Vec<Protocol> {
+        let key = self.key(Kind::Receiver, id);
+        let protocol = |at: usize| {
+            let (settings, measured) = (
+                receiver.protocols[at],
+                self.pipeline.measured_over(&key, at),
+            );
+            (settings != 0 || measured.is_some()).then(|| Protocol {
+                name: PROTOCOLS[at].to_owned(),
+                settings,
+                traffic: self.traffic(measured, 0.0),
+            })
+        };
+        (0..PROTOCOLS.len()).filter_map(protocol).collect()
+    }
+
+    /// Whether most of what a processor has not passed on was refused by its receivers.
+    fn returns_errors(&self, processor: &Processor, own: Measured) -> bool {
+        let receivers = processor.receivers.iter();
+        let refused: f64 = receivers
+            .filter_map(|id| Some(self.measured(Kind::Receiver, id)?.other))
+            .sum();
+
+        // A memory limiter or a full queue can be the cause too.
+        let processors = self.pipeline.all_measured(Kind::Processor);
+        let limiters = processors.filter(|it| !self.wiring.processors.contains_key(&it.0.id));
+        let limited = limiters.map(|(key, it)| (key, it.other - it.passed));
+        let overflowed = self
+            .pipeline
+            .all_measured(Kind::Exporter)
+            .map(|(key, it)| (key, it.other));
+        let explained: f64 = limited
+            .chain(overflowed)
+            .filter(|it| it.0.signal == self.signal)
+            .map(|it| it.1)
+            .sum();
+
+        own.other > own.passed && refused - explained >= (own.other - own.passed) / 2.0
     }
 
     fn filter(&self, id: &str, processor: &Processor, balance: &SignalBalance) -> Filter {
@@ -197,6 +247,7 @@ impl Reader<'_> {
             latest_kept: 1.0,
             is_settled: true,
             sources: before.map(|it| it.id.clone()).collect(),
+            returns_errors: false,
         };
 
         let Some(measured) = self.measured(Kind::Processor, id) else {
@@ -207,7 +258,8 @@ impl Reader<'_> {
             true => rate * filter.records / accepted,
             false => filter.records / self.pipeline.age_seconds,
         };
-        if measured.stream.spans.length() > 0.0 {
+        filter.returns_errors = self.returns_errors(processor, measured);
+        if measured.stream.spans.length() > 0.0 && !filter.returns_errors {
             filter.kept = measured.stream.spans.level();
             filter.latest_kept = measured.stream.spans.latest();
             filter.is_settled = measured.stream.spans.is_settled();
@@ -220,12 +272,8 @@ impl Reader<'_> {
         for (id, exporter) in self.wiring.exporters.iter().take(COMPONENTS_MAX) {
             let name = self.configs.destination(id);
             let destination = by_name.entry(name).or_default();
-            let traffic = self.traffic(Kind::Exporter, id, 0.0);
-            let key = Key {
-                kind: Kind::Exporter,
-                id: id.clone(),
-                signal: self.signal,
-            };
+            let key = self.key(Kind::Exporter, id);
+            let traffic = self.traffic(self.pipeline.measured(&key), 0.0);
 
             destination.name = name.to_owned();
             destination.route = combine(destination.route, [exporter.route]);
@@ -237,6 +285,7 @@ impl Reader<'_> {
             destination.has_shared_bytes |= self.pipeline.carries_other_signals(&key);
             destination.has_queued |= self.pipeline.measured(&key).is_some_and(|it| it.has_queued);
             destination.is_derived |= exporter.is_derived;
+            destination.hides_delivery |= exporter.hides_delivery;
             destination.exporters.push(id.clone());
         }
 
@@ -313,7 +362,8 @@ impl Reader<'_> {
         }
 
         let removed = |it: &Filter| {
-            let measured = self.measured(Kind::Processor, &it.id).unwrap_or_default();
+            let measured = self.measured(Kind::Processor, &it.id);
+            let measured = measured.filter(|_| !it.returns_errors).unwrap_or_default();
             (measured.other - measured.passed) as f32
         };
         let accepted = |it: &Source| {
@@ -326,7 +376,7 @@ impl Reader<'_> {
             return None;
         }
 
-        // Some exporters count under the IDs of others that they start, so all counters are taken.
+        // Older releases of some exporters count under the IDs of others that they start, so all counters are taken.
         let exporters = self.pipeline.all_measured(Kind::Exporter);
         let exporters = exporters.filter(|(key, _)| key.signal == self.signal && !key.is_local());
         let exported: f64 = exporters.map(|(_, it)| it.passed + it.other).sum();

@@ -57,6 +57,7 @@ fn counters(kind: Kind, id: &str, passed: u64, other: u64) -> Counters {
         queue_size: 0,
         has_overflowed: false,
         bytes: 0,
+        by_protocol: vec![],
     }
 }
 

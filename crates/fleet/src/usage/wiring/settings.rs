@@ -23,7 +23,7 @@ const TRANSPORT: [&str; 4] = [
 /// By type without underscores: the setting that says how long it holds records, and its default in seconds.
 const HOLDS: [(&str, &str, f32); 9] = [
     ("batch", "timeout", 0.2),
-    ("queuebatch", "flush_timeout", 0.2),
+    ("queuebatch", "batch.flush_timeout", 0.2),
     ("tailsampling", "decision_wait", 30.0),
     ("groupbytrace", "wait_duration", 1.0),
     ("interval", "interval", 60.0),
@@ -154,6 +154,23 @@ impl<'a> Settings<'a> {
         !pipelines.any(|it| it.ends(self.kind).any(|id| id == self.id))
     }
 
+    /// Of the written settings of one of a receiver's protocols. 0 if it has none.
+    pub fn protocol(&self, name: &str) -> u32 {
+        let written = self.written.and_then(|it| it.at(&["protocols", name]));
+        written.map_or(0, |it| self.fingerprint_of(it))
+    }
+
+    /// Whether an election, a target allocator or a consumer group decides which collector gets a receiver's records.
+    pub fn is_shared(&self) -> bool {
+        let is_set = |key: &str| self.value.at(&[key]).is_some_and(|it| !it.is_blank());
+        is_set("k8s_leader_elector") || is_set("target_allocator") || self.type_name() == "kafka"
+    }
+
+    /// As it runs, and as it was written. An effective config leaves out a section that is turned off.
+    pub fn both(&self) -> impl Iterator<Item = &'a Value> {
+        [Some(self.value), self.written].into_iter().flatten()
+    }
+
     /// Whether a receiver without a stored position may read all that its files hold. A variable can stand for `beginning`.
     pub fn starts_at_beginning(&self) -> bool {
         let start_at = self.value.at(&["start_at"]).and_then(Value::as_str);
@@ -214,6 +231,7 @@ impl<'a> Settings<'a> {
         let Some((_, key, default)) = HOLDS.iter().find(|it| it.0 == name) else {
             return 0.0;
         };
-        self.value.at(&[key]).and_then(seconds).unwrap_or(*default)
+        let value = self.value.at(&Vec::from_iter(key.split('.')));
+        value.and_then(seconds).unwrap_or(*default)
     }
 }

@@ -3,6 +3,7 @@
 use super::{METRICS, Silence, views};
 use crate::judge::validate::Finding;
 use crate::read::merge::expand;
+use crate::read::model::{Config, Kind, Trait};
 use crate::read::spelling::is_unresolved;
 use crate::value::{Path, Value};
 
@@ -40,6 +41,13 @@ const METERS: [(&str, &str); 5] = [
     ),
 ];
 
+/// Whether an exporter counts a record as sent once that is in a queue without counters.
+pub fn hides_delivery(exporter: &str, settings: Option<&Value>) -> bool {
+    let is_queued =
+        settings.and_then(|it| it.at(&["protocol", "otlp", "sending_queue", "enabled"]));
+    Kind::Exporter.has(exporter, Trait::HandsOver) && is_queued != Some(&Value::Bool(false))
+}
+
 /// Warnings for one parsed file of a role's config.
 pub fn blind_spots(body: &Value) -> Vec<Finding> {
     let Some(body) = body.as_map().map(|map| Value::Map(expand(map))) else {
@@ -55,6 +63,15 @@ pub fn blind_spots(body: &Value) -> Vec<Finding> {
             path,
             "replaces the agent's uid in service.instance.id, so Muster ignores the collector's own metrics and the flow check verifies nothing: remove it, or use another attribute name",
         );
+    }
+    let config = Config::of(&body);
+    for id in config.defined(Kind::Exporter) {
+        if hides_delivery(id, config.settings(Kind::Exporter, id)) {
+            warn(
+                Path::of(["exporters", id]),
+                "has a queue without counters for each backend, so the flow check cannot verify delivery: set `protocol.otlp.sending_queue.enabled: false`, and enable its own `sending_queue` and `retry_on_failure`",
+            );
+        }
     }
     let resource = Path::of(RESOURCE);
     let attributes = resource.key("attributes");

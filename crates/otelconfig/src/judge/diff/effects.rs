@@ -415,13 +415,20 @@ fn removed_listeners(before: (&Value, &[Component]), after: (&Value, &[Component
         found.map(|it| (settings::is_udp(component, &it.setting), it.identity))
     };
     let kept: Vec<(bool, String)> = after.1.iter().flat_map(with_protocol).collect();
+    let earlier = before.1.iter().flat_map(|it| listeners(before.0, it));
+    let earlier: Vec<String> = earlier.map(|it| it.identity).collect();
+
+    // An address that was open beside the old one is another, whatever its reference stands for.
+    let serves = |new: &String, old: &String| {
+        new == old || !earlier.contains(new) && settings::may_serve(new, old)
+    };
     let removed = |component| {
         let mut facts = listeners(before.0, component);
         facts.retain(|old| {
             let was_udp = settings::is_udp(component, &old.setting);
             !kept
                 .iter()
-                .any(|(is_udp, new)| *is_udp == was_udp && settings::may_serve(new, &old.identity))
+                .any(|(is_udp, new)| *is_udp == was_udp && serves(new, &old.identity))
         });
         facts
             .iter_mut()

@@ -28,6 +28,8 @@ pub enum Trait {
     RetriesRejections,
     /// It splits requests by access token before its queue, where batching would mix them again.
     SplitsByToken,
+    /// It hands records to exporters of its own, which have queues but no counters.
+    HandsOver,
     /// It remembers how far it has read, and takes a `storage` for that.
     KeepsPosition,
     /// The same, but only some collector versions take a `storage`.
@@ -127,6 +129,7 @@ fn of_exporter(name: &str) -> &'static [Trait] {
         "debug" | "logging" => &[Prints],
         "file" => &[WritesFile],
         "prometheus" => &[Listens],
+        "loadbalancing" => &[HandsOver],
         "otlpgrpc" | "otlphttp" => &[Queues, SendsOtlp],
         "coralogix" | "kafka" => &[Queues],
         "clickhouse" | "zipkin" => &[Queues, RetriesRejections],

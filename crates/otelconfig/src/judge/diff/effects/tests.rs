@@ -123,6 +123,12 @@ fn a_listener_that_senders_would_lose_is_an_effect() {
         lines(&both, BASE),
         ["ListenerRemoved localhost:4318 [logs+traces]"]
     );
+
+    let referring = |config: &str| config.replace("localhost:4317", "\"${env:GRPC}\"");
+    assert_eq!(
+        lines(&referring(&both), &referring(BASE)),
+        ["ListenerRemoved localhost:4318 [logs+traces]"]
+    );
 }
 
 #[test]
