@@ -241,7 +241,8 @@ fn one_line(words: &str, dir: &Path) -> String {
     }
 }
 
-/// Whether two outputs differ only in their timestamps and in order, since the collector prints the keys of maps at random.
+/// Whether two outputs differ only in their timestamps, their order and the pipeline that they name. The collector goes
+/// through the keys of maps at random.
 fn same(one: &str, other: &str) -> bool {
     let is_time = |word: &&str| {
         let of_time = |c: char| c.is_ascii_digit() || "/:.,-+TZ".contains(c);
@@ -250,7 +251,11 @@ fn same(one: &str, other: &str) -> bool {
             && word.chars().all(of_time)
     };
     let words = |text| {
-        let words = str::split_whitespace(text).filter(|word| !is_time(word));
+        let pairs = std::iter::once("")
+            .chain(str::split_whitespace(text))
+            .tuple_windows();
+        let words = pairs
+            .filter_map(|(before, word)| (before != "pipeline" && !is_time(&word)).then_some(word));
         let words = words.flat_map(|it| it.split(['[', ']', '(', ')', ',']));
         words.sorted_unstable().collect_vec()
     };

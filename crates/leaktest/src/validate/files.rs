@@ -83,8 +83,10 @@ impl Files {
         match (value, host::supplied(key)) {
             (Value::String(text), Some(supplied)) if !text.is_empty() => supplied.into(),
             (Value::String(text), _) if text.contains('$') => {
+                // Muster's own references are in nearly every config, under names as common as `value`.
+                let is_own = text.matches('$').count() == text.matches("${env:MUSTER_").count();
                 let text = stand_in(text, &mut self.references);
-                if text.contains(WHOLE) || text.contains(PART) {
+                if !is_own && (text.contains(WHOLE) || text.contains(PART)) {
                     self.settings.insert(key.to_owned());
                 }
                 text.replace(WHOLE, variable_for(key)).into()
