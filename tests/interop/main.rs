@@ -14,6 +14,7 @@ mod site;
 mod adoption;
 mod age;
 mod baseline;
+mod content;
 mod counts;
 mod dashboards;
 mod durability;

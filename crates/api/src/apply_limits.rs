@@ -31,7 +31,7 @@ impl Api {
     ) -> Result<(), Status> {
         let queue = match method {
             "Apply" | "ExplainApply" | "RunSample" => &heavy::APPLIES,
-            "DiffManifests" => &heavy::REVIEWS,
+            "DiffManifests" | "ReviewContent" => &heavy::REVIEWS,
             _ => return Ok(()),
         };
         let _permit = queue.acquire(caller).await;
@@ -65,6 +65,7 @@ impl Api {
 fn as_apply(method: &str, message: &[u8]) -> Result<api::ApplyRequest, prost::DecodeError> {
     let manifests = match method {
         "DiffManifests" => api::DiffManifestsRequest::decode(message)?.manifests,
+        "ReviewContent" => Vec::from_iter(api::ReviewContentRequest::decode(message)?.manifest),
         "RunSample" => Vec::from_iter(api::RunSampleRequest::decode(message)?.manifest),
         _ => return api::ApplyRequest::decode(message),
     };

@@ -107,6 +107,16 @@ impl AuthoringService for Api {
         self.scan_fleet(&request, Api::rollout_result).await
     }
 
+    async fn review_content(
+        &self,
+        request: Request<api::ReviewContentRequest>,
+    ) -> Reply<api::ReviewContentResponse> {
+        let operator = self.operator(&request, Act::Read)?;
+        self.review(request.into_inner(), &operator)
+            .await
+            .map(Response::new)
+    }
+
     async fn run_sample(
         &self,
         request: Request<api::RunSampleRequest>,

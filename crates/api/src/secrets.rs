@@ -199,19 +199,7 @@ pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>
 pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
     let before = manifest.clone();
     match manifest {
-        Manifest::Family(family) => {
-            manifest::variables::hide_in_spec(family);
-            let configs = family
-                .roles
-                .iter_mut()
-                .flat_map(|role| [&mut role.config, &mut role.baseline]);
-            for file in configs.flat_map(|config| config.values_mut()) {
-                if has_secrets(&file.body) {
-                    file.body =
-                        formats::import::keep_record(&file.body, without_secrets(&file.body));
-                }
-            }
-        }
+        Manifest::Family(family) => hide_in_spec(family),
         Manifest::Plan { spec, .. } => {
             for spec in spec.waves.iter_mut().flat_map(|wave| &mut wave.gate.checks) {
                 if let Check::Webhook(text) | Check::Unknown { text, .. } = &mut spec.check {
@@ -225,6 +213,19 @@ pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
         Manifest::Budget(_) | Manifest::Overlay { .. } | Manifest::Policy(_) => {}
     }
     *manifest != before
+}
+
+pub(super) fn hide_in_spec(family: &mut manifest::FamilySpec) {
+    manifest::variables::hide_in_spec(family);
+    let configs = family
+        .roles
+        .iter_mut()
+        .flat_map(|role| [&mut role.config, &mut role.baseline]);
+    for file in configs.flat_map(|config| config.values_mut()) {
+        if has_secrets(&file.body) {
+            file.body = formats::import::keep_record(&file.body, without_secrets(&file.body));
+        }
+    }
 }
 
 pub(super) fn hide_in_list(response: &mut api::ListAgentsResponse) {

@@ -1,7 +1,7 @@
 //! Shows what the lines of a log would become: a source's parsers read them, and the sample runner takes the records on.
 
-mod reader;
-mod reading;
+pub(crate) mod reader;
+pub(crate) mod reading;
 mod shown;
 
 use std::collections::BTreeSet;
@@ -20,8 +20,26 @@ use crate::sample::{self, SampleError};
 use crate::session::TIME_MAX;
 use reader::Reader;
 
-const BYTES_MAX: usize = 256 << 10;
-const LINES_MAX: usize = 1_000;
+const LOG_BYTES_MAX: usize = 256 << 10;
+pub const LOG_LINES_MAX: usize = 1_000;
+
+/// Cuts a log to the size of a sample, at the end of a line. Returns the number of lines if some were left out.
+pub fn keep_first_lines(log: &mut Vec<u8>, lines_max: usize) -> Option<usize> {
+    let is_large = log.len() >= LOG_BYTES_MAX;
+    log.truncate(LOG_BYTES_MAX - 1);
+    let breaks = log.iter().enumerate().filter(|(_, it)| **it == b'\n');
+    let (lines, last) = breaks
+        .take(lines_max)
+        .fold((0, 0), |(lines, _), (at, _)| (lines + 1, at));
+    // In UTF-16LE, a zero completes the line feed.
+    let end = last + 1 + usize::from(last % 2 == 0 && log.get(last + 1) == Some(&0));
+
+    let is_cut = lines > 0 && (is_large || lines == lines_max && end < log.len());
+    is_cut.then(|| {
+        log.truncate(end);
+        lines
+    })
+}
 
 /// Each of them reads all lines.
 const RECEIVERS_MAX: usize = 8;
@@ -34,11 +52,27 @@ pub enum Lines {
 }
 
 impl Lines {
-    fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Lines::Text(text) => text.as_bytes(),
             Lines::File(bytes) => bytes,
         }
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let bytes = self.bytes();
+        if bytes.len() > LOG_BYTES_MAX
+            || bytes.split_inclusive(|it| *it == b'\n').count() > LOG_LINES_MAX
+        {
+            return Err(format!(
+                "The sample has more than {LOG_LINES_MAX} lines or {} KiB: use a part of it",
+                LOG_BYTES_MAX >> 10
+            ));
+        }
+        if bytes.trim_ascii().is_empty() {
+            return Err("The sample has no lines".to_owned());
+        }
+        Ok(())
     }
 }
 
@@ -60,16 +94,7 @@ impl Trial {
     }
 
     fn prepare(config: &ConfigMap, piece: &str, lines: Lines) -> Result<Trial, String> {
-        let bytes = lines.bytes();
-        if bytes.len() > BYTES_MAX || bytes.split_inclusive(|it| *it == b'\n').count() > LINES_MAX {
-            return Err(format!(
-                "The sample has more than {LINES_MAX} lines or {} KiB: use a part of it",
-                BYTES_MAX >> 10
-            ));
-        }
-        if bytes.trim_ascii().is_empty() {
-            return Err("The sample has no lines".to_owned());
-        }
+        lines.check()?;
 
         // Other add-ons may need components that this collector lacks.
         let is_addon = config.contains_key(&File::Config.of(piece));
@@ -106,11 +131,8 @@ impl Trial {
 
     /// Runs two collector processes, one after the other.
     pub async fn run(&self, collector: &Collector) -> Result<RunSampleResponse, SampleError> {
-        let read = tokio::time::timeout(
-            TIME_MAX,
-            reading::read(collector, &self.readers, &self.lines),
-        )
-        .await;
+        let jobs = Vec::from_iter(self.readers.iter().map(|it| (it, &self.lines)));
+        let read = tokio::time::timeout(TIME_MAX, reading::read(collector, &jobs)).await;
         let read = read.map_err(|_| SampleError::TimedOut)??;
 
         // Such as nginx's access log and its error log: the lines are of the kind that is parsed best.
@@ -148,7 +170,7 @@ fn has_piece(pipeline: Pipeline<'_>, piece: &str) -> bool {
 }
 
 /// How many times, severities and attributes the records have.
-fn parsed_fields(exports: &[Value]) -> usize {
+pub(crate) fn parsed_fields(exports: &[Value]) -> usize {
     let logs = exports.iter().flat_map(shown::logs);
     logs.map(|it| {
         usize::from(!it.time.is_empty())

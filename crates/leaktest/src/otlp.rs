@@ -15,14 +15,14 @@ use otelconfig::judge::leak_test::Signal;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value, json};
 
-pub(crate) use record::{Record, any, attributes, count, items, keys, records};
+pub(crate) use record::{Record, any, attributes, count, items, keys, plain, records};
 pub(crate) use schema::METRIC_TYPES;
 use schema::{Fields, Type};
 
 const BYTES_MAX: usize = 1 << 20;
 
 /// Each record is compared with each pattern of a case, and can be a request of its own.
-const RECORDS_MAX: usize = 10_000;
+pub(crate) const RECORDS_MAX: usize = 10_000;
 
 /// How much of a wrong key or value an error quotes.
 const QUOTE_CHARS_MAX: usize = 60;
@@ -86,9 +86,16 @@ impl Input {
     }
 }
 
-/// Whether the text begins like sample data. It need not be valid.
+/// Whether the text begins like sample data, after any comments or Markdown fence. It need not be valid.
 pub fn is_otlp_json(text: &str) -> bool {
-    let start = text.trim_start_matches(|c: char| c.is_whitespace() || "\u{feff}[{".contains(c));
+    let is_remark = |line: &&str| ["#", "//", "```"].iter().any(|it| line.starts_with(it));
+    let remarks: usize = text
+        .split_inclusive('\n')
+        .take_while(is_remark)
+        .map(str::len)
+        .sum();
+    let start =
+        text[remarks..].trim_start_matches(|c: char| c.is_whitespace() || "\u{feff}[{".contains(c));
     let key = start.strip_prefix('"').and_then(|it| it.split_once('"'));
     key.is_some_and(|(key, _)| field(schema::REQUEST, key).is_some())
 }

@@ -4,6 +4,7 @@ mod allowed;
 mod filters;
 mod keys;
 pub(crate) mod render;
+mod review;
 mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,8 @@ pub struct Rig {
     pub(crate) pipelines: Vec<Pipeline>,
     /// The settings of the processors that run.
     processors: Map,
+    /// The settings of the `routing` connectors that run. The others take every route.
+    routers: Map,
     /// Components that do not run, such as `processor k8sattributes`.
     pub(crate) bypassed: BTreeSet<String>,
     /// Processors that run with stand-ins for their references.

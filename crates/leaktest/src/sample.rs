@@ -100,27 +100,43 @@ async fn send(
     rig: &Rig,
     input: &Input,
 ) -> Result<Vec<(u8, Bytes)>, SampleError> {
-    let session = Session::start(collector, rig).await?;
-    let mut session = session
-        .map_err(|log| SampleError::Invalid(format!("The collector did not start: {log}")))?;
+    let mut session = start(collector, rig).await?;
     session.sink.capture();
     for (signal, request) in &input.requests {
-        let (status, message) = session.send(Entry::Receivers, *signal, request).await?;
-        if session.sink.is_full() {
-            return Err(SampleError::TooLarge);
-        }
-        if status != StatusCode::OK {
-            let body = serde_json::from_str::<Value>(&message).unwrap_or_default();
-            let message = quote(body["message"].as_str().unwrap_or(&message));
-            return Err(
-                match status.is_client_error() || message.contains(EXPORT_FAILED) {
-                    true => SampleError::Broken(format!("HTTP {status}: {message}")),
-                    false => SampleError::Rejected(message),
-                },
-            );
-        }
+        send_one(&mut session, Entry::Receivers, *signal, request).await?;
     }
     Ok(session.sink.take_captured())
+}
+
+pub(crate) async fn start<'a>(
+    collector: &Collector,
+    rig: &'a Rig,
+) -> Result<Session<'a>, SampleError> {
+    let session = Session::start(collector, rig).await?;
+    session.map_err(|log| SampleError::Invalid(format!("The collector did not start: {log}")))
+}
+
+pub(crate) async fn send_one<'a>(
+    session: &mut Session<'a>,
+    entry: Entry<'a>,
+    signal: Signal,
+    request: &Value,
+) -> Result<(), SampleError> {
+    let (status, message) = session.send(entry, signal, request).await?;
+    if session.sink.is_full() {
+        return Err(SampleError::TooLarge);
+    }
+    if status != StatusCode::OK {
+        let body = serde_json::from_str::<Value>(&message).unwrap_or_default();
+        let message = quote(body["message"].as_str().unwrap_or(&message));
+        return Err(
+            match status.is_client_error() || message.contains(EXPORT_FAILED) {
+                true => SampleError::Broken(format!("HTTP {status}: {message}")),
+                false => SampleError::Rejected(message),
+            },
+        );
+    }
+    Ok(())
 }
 
 pub(crate) fn read(pipelines: usize, captured: &[(u8, Bytes)]) -> io::Result<Vec<Vec<Value>>> {

@@ -26,7 +26,7 @@ use state::control::Settings;
 /// Most approvals that a family may ask for: more people than that do not look.
 const APPROVALS_MAX: u32 = 10;
 
-const SPEC_KEYS: [&str; 14] = [
+const SPEC_KEYS: [&str; 15] = [
     "precedence",
     "roles",
     "policies",
@@ -40,6 +40,7 @@ const SPEC_KEYS: [&str; 14] = [
     "durability",
     "mayDrop",
     "tests",
+    "samples",
     "variables",
 ];
 
@@ -56,6 +57,8 @@ pub(super) fn family(
     let precedence = precedence(spec, reader);
     let approvals = approvals(spec, reader);
     let settings = settings(&name, spec, reader);
+    // Only the client reads those files, so nothing of them is stored.
+    reader.words(spec, "spec", "samples");
     let mut roles: Vec<Option<Role>> = reader
         .list(spec, "spec", "roles")
         .iter()

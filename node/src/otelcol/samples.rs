@@ -1,8 +1,10 @@
 //! Sends an editor's sample data through a config, in one of this server's collectors.
 
-use leaktest::{Collector, Input, Lines, Rig, SampleError, Trial};
+use std::time::Duration;
+
+use leaktest::{Collector, Input, Lines, Review, Rig, SampleError, Trial};
 use otelconfig::family::ConfigMap;
-use proto::api::{RunSampleRequest, RunSampleResponse};
+use proto::api::{ReviewContentResponse, RunSampleRequest, RunSampleResponse};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
@@ -10,6 +12,8 @@ use super::{Binary, Otelcol};
 
 /// Samples at once. They have a limit of their own, so that they hold up neither an apply nor a preview.
 pub(super) const SAMPLES_MAX: usize = 2;
+
+const REVIEW_WAIT: Duration = Duration::from_secs(10);
 
 impl Otelcol {
     /// What each exporter of the config receives of `input`, which is OTLP JSON.
@@ -60,6 +64,20 @@ impl Otelcol {
 
         let collector = self.sampler(binary).await?;
         trial.run(&collector).await.map_err(status)
+    }
+
+    /// A pipeline sends many reviews at once, so this waits a while for its turn.
+    pub async fn review(
+        &self,
+        binary: &Binary,
+        review: Review,
+    ) -> Result<ReviewContentResponse, Status> {
+        let Ok(Ok(_permit)) = tokio::time::timeout(REVIEW_WAIT, self.samples.acquire()).await
+        else {
+            return Ok(review
+                .skip("The server is running other samples: try again, or pass --otelcol BINARY"));
+        };
+        Ok(review.run(&self.sampler(binary).await?).await)
     }
 
     fn sample_permit(&self) -> Result<OwnedSemaphorePermit, Status> {

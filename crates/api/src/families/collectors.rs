@@ -1,5 +1,6 @@
 //! Validates new configs with the real collector binaries that this node was given.
 
+mod review;
 mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};

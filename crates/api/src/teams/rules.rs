@@ -87,7 +87,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "Enroll" => (Read, Enrolment),
         "GetCaller" | "ListPlans" | "GetSigningKey" => (Read, Shared),
         "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" | "DiffManifests"
-        | "GetStatus" | "GetThroughput" => (Read, InHandler),
+        | "ReviewContent" | "GetStatus" | "GetThroughput" => (Read, InHandler),
 
         "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {

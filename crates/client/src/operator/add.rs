@@ -58,12 +58,9 @@ pub struct AddArgs {
     /// Edit this manifest and the configs that it references, instead of the stored family
     #[arg(short, long, requires = "recipe", conflicts_with_all = change::ROLLOUT_OPTIONS)]
     file: Option<PathBuf>,
-    /// Print the records that the lines of this file, or of stdin for -, would become, and change nothing
+    /// Print the records that the lines of this file, or of stdin for -, would become and how they differ from today, and change nothing
     #[arg(long, value_name = "FILE", requires = "recipe")]
     sample: Option<PathBuf>,
-    /// Run the sample on this collector, so that the lines stay on this host [default: the server's collector]
-    #[arg(long, value_name = "BINARY", requires = "sample")]
-    otelcol: Option<PathBuf>,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -78,7 +75,7 @@ pub async fn run(args: AddArgs, client: &Client, out: Output) -> Result<(), Fail
         .await?;
     if let Some(file) = &args.sample {
         change::warn(&rendered.warnings);
-        return sample::run(file, args.otelcol.as_deref(), rendered, client, out).await;
+        return sample::run(file, &args.change, rendered, client, out).await;
     }
 
     let (name, role) = (

@@ -14,7 +14,7 @@ use crate::operator::client::{Authoring, Client, Families, Rollouts, idempotency
 use crate::operator::files::Replacement;
 use crate::operator::moment::revision;
 use crate::operator::rollout::{self, Until};
-use crate::operator::{manifests, names, preview, result, start, watch};
+use crate::operator::{content, manifests, names, preview, result, start, watch};
 use crate::output::{Output, can_ask, confirm, notice, spinner};
 use crate::render::text::{clean, clean_patch, shell_quote};
 use crate::render::{self, frame};
@@ -47,6 +47,9 @@ pub struct ChangeArgs {
     /// Return as soon as the rollout has started
     #[arg(long)]
     pub no_wait: bool,
+    /// Try the change on this collector, so that samples stay on this host [default: the server's collector]
+    #[arg(long, value_name = "BINARY")]
+    pub otelcol: Option<PathBuf>,
     #[command(flatten)]
     until: Until,
 }
@@ -100,9 +103,31 @@ async fn dry_run(
     out.show_named(&shown, names, |it, style| {
         render::preview::preview(it, false, style)
     })?;
+    print_content(rendered, vec![], args, client, out).await?;
 
     notice(DRY_RUN);
     refusal.map_or(Ok(()), Err)
+}
+
+/// Prints what the change does to the samples, or else to generated records.
+pub async fn print_content(
+    rendered: &api::RenderRecipeResponse,
+    samples: Vec<api::SampleFile>,
+    args: &ChangeArgs,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    if let Some(manifest) = &rendered.manifest {
+        let review = content::review_samples(
+            manifest,
+            &rendered.family,
+            samples,
+            args.otelcol.as_deref(),
+            client,
+        );
+        content::print(&Box::pin(review).await?, out);
+    }
+    Ok(())
 }
 
 async fn confirm_and_start(
@@ -121,6 +146,7 @@ async fn confirm_and_start(
     let (shown, refusal) = rehearse(rendered, args, client).await?;
     start::print_preview(&shown, client, out).await;
     refusal.map_or(Ok(()), Err)?;
+    print_content(rendered, vec![], args, client, out).await?;
     confirm(args.yes, &start::full_question(&shown, false))?;
 
     let family = &rendered.family;

@@ -6,6 +6,7 @@ use proto::api;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, idempotency_key};
+use crate::operator::content::{self, SampleArgs};
 use crate::operator::moment::revision;
 use crate::operator::object::{Kind, Object};
 use crate::operator::{apply, manifests};
@@ -37,6 +38,8 @@ pub struct EditArgs {
     /// Note to store with the new revision
     #[arg(long, default_value = "", hide_default_value = true)]
     note: String,
+    #[command(flatten)]
+    samples: SampleArgs,
 }
 
 pub async fn run(args: EditArgs, client: &Client, out: Output) -> Result<(), Failure> {
@@ -69,7 +72,7 @@ pub async fn run(args: EditArgs, client: &Client, out: Output) -> Result<(), Fai
             return Ok(());
         }
         closed.map_err(|failure| failure.attach(draft.kept()))?;
-        let failure = match store(&args, &stored, &draft, client).await {
+        let failure = match store(&args, &stored, &draft, client, out).await {
             Ok(response) => break response,
             Err(failure) => failure,
         };
@@ -138,6 +141,7 @@ async fn store(
     stored: &api::GetManifestResponse,
     draft: &Draft,
     client: &Client,
+    out: Output,
 ) -> Result<api::ApplyResponse, Failure> {
     let object = &args.object;
     let mut request = api::ApplyRequest {
@@ -154,7 +158,18 @@ async fn store(
         false => request.expected_versions = [(object.key(), stored.version)].into(),
     }
     let action = format!("store {object}");
-    client.call(&action, Families::apply, &request).await
+    let mut reviews = Vec::new();
+    for manifest in request
+        .manifests
+        .iter()
+        .filter(|_| object.kind == Kind::Family)
+    {
+        reviews.push(content::review(manifest, &object.name, &args.samples, client).await?);
+    }
+
+    let response = client.call(&action, Families::apply, &request).await?;
+    reviews.iter().for_each(|it| content::print(it, out));
+    Ok(response)
 }
 
 /// Only the edited object has an expected version, so a manifest of another one could overwrite it unseen.

@@ -158,6 +158,27 @@ pub(super) fn resolve_inside(
     }
 }
 
+/// The document of a family in a manifest.
+fn family_document(manifest: &Manifest, family: &str) -> Option<Value> {
+    let mut documents = parse(&manifest.yaml).ok()?.into_iter();
+    documents.find(|it| it["kind"] == "Family" && it["metadata"]["name"] == family)
+}
+
+pub(super) fn has_family(manifest: &Manifest, family: &str) -> bool {
+    manifest.yaml.contains(family) && family_document(manifest, family).is_some()
+}
+
+/// The files and directories of a family's `spec.samples`.
+pub(super) fn samples_of(manifest: &Manifest, family: &str) -> Result<Vec<PathBuf>, Failure> {
+    let document = family_document(manifest, family).unwrap_or_default();
+    let names = document["spec"]["samples"].as_array().into_iter().flatten();
+
+    let directory = directory_of(Path::new(&manifest.path));
+    let checked =
+        |name: &str| resolve_inside(&manifest.path, directory, name).map(|_| directory.join(name));
+    names.filter_map(Value::as_str).map(checked).collect()
+}
+
 fn references(path: &str, yaml: &str) -> Result<References, Failure> {
     let documents: Vec<Value> = parse(yaml).map_err(|error| not_yaml(path, yaml, &error))?;
     let mut names = References::new();

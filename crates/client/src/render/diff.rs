@@ -5,10 +5,20 @@ use proto::api;
 
 use crate::render::applied::{findings, keep_config, not_checked, object};
 use crate::render::families::{settings, unified};
-use crate::render::text::{clean, clean_lines, head, lines, plural, prefixed};
+use crate::render::text::{clean, clean_lines, head, indent, lines, plural, prefixed};
 use crate::render::{
-    Style, Tone, effects, generated, leak_tests, overlays, preview, restart_risks,
+    Style, Tone, content, effects, generated, leak_tests, overlays, preview, restart_risks,
 };
+
+/// All that `muster diff` has found.
+#[derive(Default, serde::Serialize)]
+pub struct Diff {
+    #[serde(flatten)]
+    pub response: api::DiffManifestsResponse,
+    /// For each changed family, what its edit does to records.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub content: Vec<api::ReviewContentResponse>,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -53,9 +63,9 @@ pub enum Layout {
     Preformatted,
 }
 
-pub fn text(response: &api::DiffManifestsResponse, style: &Style) -> String {
-    let mut text = format!("{}\n", summary(response));
-    for chapter in chapters(response, usize::MAX, style) {
+pub fn text(diff: &Diff, style: &Style) -> String {
+    let mut text = format!("{}\n", summary(&diff.response));
+    for chapter in chapters(diff, usize::MAX, style) {
         if !chapter.heading.is_empty() {
             text += &style.paint(Tone::Title, &format!("\n== {}", chapter.heading));
             text.push('\n');
@@ -88,7 +98,7 @@ pub fn summary(response: &api::DiffManifestsResponse) -> String {
 
 /// The effects and refusals of all objects, then each object that changes. `diff_lines` limits each group's diff.
 pub fn chapters(
-    response: &api::DiffManifestsResponse,
+    Diff { response, content }: &Diff,
     diff_lines: usize,
     style: &Style,
 ) -> Vec<Chapter> {
@@ -127,6 +137,19 @@ pub fn chapters(
     ];
     let overview = overview.map(|(title, body)| (title, Layout::List, body));
     let mut chapters = vec![chapter(String::new(), overview)];
+
+    // It comes before the diffs of all objects, which a comment may have no room for.
+    let of_family = |it: &api::ReviewContentResponse| match content::changes(it) {
+        none if none.is_empty() => none,
+        changes => format!("family/{}\n{}", clean(&it.family), indent(&changes, 2)),
+    };
+    let records = (
+        content::TITLE,
+        Layout::Preformatted,
+        content.iter().map(of_family).collect(),
+    );
+    chapters.push(chapter(String::new(), [records]));
+
     let shown = response
         .objects
         .iter()
@@ -350,7 +373,13 @@ pub(super) mod tests {
             ..Default::default()
         }];
         assert_eq!(Verdict::of(&response), Verdict::Refused(1));
-        let text = text(&response, &Style::default());
+        let text = text(
+            &Diff {
+                response,
+                content: vec![],
+            },
+            &Style::default(),
+        );
         let start = "\
 2 of 2 objects would change, but 1 rollout would not start
 

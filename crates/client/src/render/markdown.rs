@@ -3,10 +3,8 @@
 //! Text from manifests and agents appears only in code spans and code blocks. Backslashes would stop Markdown, but not
 //! a forge's mentions, issue references and commands.
 
-use proto::api;
-
 use crate::render::Style;
-use crate::render::diff::{self, Layout, Section};
+use crate::render::diff::{self, Diff, Layout, Section};
 use crate::render::text::{cut, plural};
 
 /// GitHub refuses comments of more than 65,536 characters.
@@ -16,10 +14,10 @@ const SECTION_BYTES_MAX: usize = 12_000;
 const GROUP_LINES_MAX: usize = 100;
 const LINE_CHARS_MAX: usize = 500;
 
-pub fn comment(response: &api::DiffManifestsResponse, style: &Style) -> String {
-    let mut text = format!("## Muster: {}\n", diff::summary(response));
+pub fn comment(found: &Diff, style: &Style) -> String {
+    let mut text = format!("## Muster: {}\n", diff::summary(&found.response));
     let mut omitted = 0;
-    for chapter in diff::chapters(response, GROUP_LINES_MAX, style) {
+    for chapter in diff::chapters(found, GROUP_LINES_MAX, style) {
         let heading = match chapter.heading.as_str() {
             "" => String::new(),
             heading => format!("\n### {}\n", span(heading)),
@@ -88,6 +86,8 @@ fn longest_run(text: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use proto::api;
+
     use super::*;
     use crate::render::diff::tests::changed;
 
@@ -96,7 +96,13 @@ mod tests {
             objects,
             ..Default::default()
         };
-        comment(&response, &Style::default())
+        comment(
+            &Diff {
+                response,
+                content: vec![],
+            },
+            &Style::default(),
+        )
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub mod certificate;
 pub mod changes;
 pub mod cluster;
 pub mod compliance;
+pub mod content;
 pub mod counts;
 pub mod coverage;
 pub mod diff;

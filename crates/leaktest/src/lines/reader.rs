@@ -43,6 +43,7 @@ enum Format {
     Journal,
 }
 
+#[derive(PartialEq)]
 pub struct Reader {
     /// Of the receiver that it stands for.
     pub id: String,
@@ -51,6 +52,8 @@ pub struct Reader {
     pub operators: Vec<Value>,
     /// How long its operators can hold a record back.
     pub delay: Duration,
+    /// Of its file, below a directory of its own.
+    pub path: String,
 }
 
 impl Reader {
@@ -70,6 +73,7 @@ impl Reader {
             ),
             operators: Vec::new(),
             delay: Duration::ZERO,
+            path: "sample.log".to_owned(),
         };
         if !is("file_log") {
             reader
@@ -112,7 +116,7 @@ impl Reader {
         }
 
         if name == "container" {
-            self.format = Format::Pod;
+            (self.format, self.path) = (Format::Pod, POD_LOG.to_owned());
         }
         if let ("recombine", Value::Map(settings)) = (name.as_str(), &mut operator) {
             let own = settings.get("force_flush_period").and_then(Value::as_str);
@@ -130,12 +134,31 @@ impl Reader {
         Ok(())
     }
 
-    /// The path of its file, below a directory of its own.
-    pub fn path(&self) -> &'static str {
-        match self.format {
-            Format::Pod => POD_LOG,
-            Format::Text | Format::Journal => "sample.log",
+    /// Gives its file the path that it has on a host, since operators can depend on that.
+    pub fn set_path(&mut self, on_host: &str) {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+        let names = on_host
+            .split('/')
+            .filter(|it| !it.trim_matches('.').is_empty());
+        let names = Vec::from_iter(names.map(|it| it.replace(|it| !is_plain(it), "_")));
+
+        let is_of_pod = names
+            .iter()
+            .nth_back(2)
+            .is_some_and(|it| it.matches('_').count() == 2);
+        if !names.is_empty() && (self.format != Format::Pod || is_of_pod) {
+            self.path = names.join("/");
         }
+    }
+
+    /// Whether it can join lines into one record.
+    pub fn joins_lines(&self) -> bool {
+        !self.delay.is_zero() || self.settings.contains_key("multiline")
+    }
+
+    /// Whether a record can leave it long after its line was read.
+    pub fn holds_records(&self, content: &[u8]) -> bool {
+        self.joins_lines() || self.format == Format::Pod || !content.ends_with(&self.encode("\n"))
     }
 
     /// The lines as its receiver would get them. `now` is in RFC 3339.

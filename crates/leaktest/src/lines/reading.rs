@@ -24,12 +24,13 @@ const POLL: Duration = Duration::from_millis(25);
 /// After this long, a receiver sends the last record of a file although more lines could follow.
 const FLUSH: Duration = Duration::from_millis(100);
 
-/// For each reader, the OTLP JSON requests that it made of the lines.
+/// For each reader, the OTLP JSON requests that it made of its lines.
 pub async fn read(
     collector: &Collector,
-    readers: &[Reader],
-    lines: &Lines,
+    jobs: &[(&Reader, &Lines)],
 ) -> Result<Vec<Vec<serde_json::Value>>, SampleError> {
+    let readers = &Vec::from_iter(jobs.iter().map(|it| it.0));
+
     // Only the owner can read it, and it is deleted when this returns.
     let directory = tempfile::Builder::new()
         .prefix("muster-sample-")
@@ -42,10 +43,15 @@ pub async fn read(
         .replace('-', "_");
 
     let now = humantime::format_rfc3339_nanos(SystemTime::now()).to_string();
-    for (at, reader) in readers.iter().enumerate() {
-        let path = home(root, at).join(reader.path());
+    let mut holds_records = false;
+    for (at, (reader, lines)) in jobs.iter().enumerate() {
+        let (path, content) = (
+            home(root, at).join(&reader.path),
+            reader.content(lines, &now),
+        );
+        holds_records |= reader.holds_records(&content);
         std::fs::create_dir_all(path.parent().unwrap_or(root))?;
-        std::fs::write(path, reader.content(lines, &now))?;
+        std::fs::write(path, content)?;
     }
 
     let sink = Sink::start().await?;
@@ -58,11 +64,12 @@ pub async fn read(
 
     // The lines are read, then the last record is flushed, then the operators give up what they hold.
     let delay = readers.iter().map(|it| it.delay).max().unwrap_or_default();
-    for (number, pause) in [Duration::ZERO, 2 * FLUSH, Duration::ZERO, delay + 2 * FLUSH]
-        .into_iter()
-        .enumerate()
-    {
-        tokio::time::sleep(pause).await;
+    let pauses: &[Duration] = match holds_records {
+        true => &[Duration::ZERO, 2 * FLUSH, Duration::ZERO, delay + 2 * FLUSH],
+        false => &[Duration::ZERO; 2],
+    };
+    for (number, pause) in pauses.iter().enumerate() {
+        tokio::time::sleep(*pause).await;
         let line = format!("{mark} {number}");
         for (at, reader) in readers.iter().enumerate() {
             let path = home(root, at).join(format!("{number}.mark"));
@@ -97,11 +104,11 @@ fn home(root: &Path, reader: usize) -> PathBuf {
 }
 
 /// Reader `N` exports to the path `/N` of the sink.
-fn config(readers: &[Reader], root: &Path, mark: &str, sink: &Sink) -> String {
+fn config(readers: &[&Reader], root: &Path, mark: &str, sink: &Sink) -> String {
     let (mut receivers, mut exporters, mut pipelines) = (Map::new(), Map::new(), Map::new());
     for (at, reader) in readers.iter().enumerate() {
         let (receiver_id, exporter_id) = (format!("filelog/{at}"), format!("otlphttp/{at}"));
-        let files = [reader.path(), "*.mark"].map(|it| home(root, at).join(it));
+        let files = [&reader.path, "*.mark"].map(|it| home(root, at).join(it));
         receivers.insert(receiver_id.clone(), receiver(reader, &files, mark));
         exporters.insert(
             exporter_id.clone(),

@@ -167,7 +167,7 @@ fn fields(message: &Value, without: &[&str]) -> Map<String, Value> {
         .collect()
 }
 
-fn plain(value: &Value) -> Value {
+pub fn plain(value: &Value) -> Value {
     match value {
         Value::Object(_) => fields(value, &[]).into(),
         Value::Array(list) => list.iter().map(plain).collect(),

@@ -1,4 +1,4 @@
-//! Writes the config that the collector runs. Only the processors' IDs and settings come from the author.
+//! Writes the config that the collector runs. Only the settings of processors and routers come from the author.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,6 +9,10 @@ use otelconfig::value::{Map, Value};
 use super::{Ends, Entry, Rig};
 
 impl Rig {
+    pub(super) fn rendered_name(&self, pipeline: usize) -> String {
+        format!("{}/{pipeline}", self.pipelines[pipeline].signal.name())
+    }
+
     /// Each entry listens on its address, and pipeline `N` also exports to the path `/N` of `sink`.
     pub(crate) fn render(
         &self,
@@ -26,7 +30,12 @@ impl Rig {
         let mut forwards = BTreeMap::new();
         let mut forward_ids = |ends: &Ends| -> Vec<String> {
             let id = |name: &String| {
-                let next = format!("forward/{}", forwards.len());
+                let kind = if self.routers.contains_key(name) {
+                    "routing"
+                } else {
+                    "forward"
+                };
+                let next = format!("{kind}/{}", forwards.len());
                 forwards.entry(name.clone()).or_insert(next).clone()
             };
             ends.forwards.iter().map(id).collect()
@@ -51,9 +60,10 @@ impl Rig {
                     ),
                 ),
             ]);
-            pipelines.insert(format!("{}/{at}", pipeline.signal.name()), stages);
+            pipelines.insert(self.rendered_name(at), stages);
         }
-        let connectors = forwards.into_values().map(|id| (id, Value::Null));
+        let settings = |name: &String| self.routers.get(name).cloned().unwrap_or_default();
+        let connectors = forwards.into_iter().map(|(name, id)| (id, settings(&name)));
         proto::yaml::to_yaml(&map([
             ("receivers", Value::Map(receivers.collect())),
             ("processors", Value::Map(self.processors.clone())),

@@ -25,7 +25,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         Reach::Own,
         "GetAgent AgentHistory GetAgentUsage BatchGetAgentUsage ImportFamily GetFamily GetManifest DiffRevisions Preview \
          GetPreview GetRollout WatchRollout GetCertificate ExportCertificate DiffManifests ListBacklogs GetRolloutResult \
-         ListPieces GetPipeline GetThroughput",
+         ListPieces ReviewContent GetPipeline GetThroughput",
     ),
     (
         ALL,

@@ -2,30 +2,71 @@
 
 use std::path::Path;
 
-use leaktest::{Collector, Lines, Trial};
+use leaktest::{Lines, Trial};
 use otelconfig::family::ConfigFile;
 use proto::api;
 
 use crate::exit::{Code, Failure};
+use crate::operator::change::{self, ChangeArgs};
 use crate::operator::client::{Authoring, Client};
-use crate::operator::files;
+use crate::operator::content;
 use crate::output::{Output, notice, spinner};
 use crate::render::samples;
-use crate::render::text::{clean, plural};
+use crate::render::text::clean;
 
 /// Well within what a sample may have, and as much as anyone reads.
 const LINES_MAX: usize = 200;
-const BYTES_MAX: usize = 200 << 10;
 
 pub async fn run(
     file: &Path,
+    args: &ChangeArgs,
+    rendered: api::RenderRecipeResponse,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let lines = content::read(file, LINES_MAX)?;
+    match lines[..] {
+        [0xff, 0xfe, ..] => {
+            notice("the file is UTF-16, so its source needs `--set encoding=utf-16le`")
+        }
+        [0xfe, 0xff, ..] => {
+            notice("the file is UTF-16, so its source needs `--set encoding=utf-16be`")
+        }
+        _ => {}
+    }
+
+    // OTLP JSON has records already, so only their changes are shown.
+    if !leaktest::is_otlp_json(&String::from_utf8_lossy(&lines)) {
+        show_records(
+            lines.clone(),
+            args.otelcol.as_deref(),
+            rendered.clone(),
+            client,
+            out,
+        )
+        .await?;
+    }
+    let name = file.display().to_string();
+    change::print_content(
+        &rendered,
+        vec![api::SampleFile {
+            name,
+            content: lines,
+        }],
+        args,
+        client,
+        out,
+    )
+    .await
+}
+
+async fn show_records(
+    lines: Vec<u8>,
     otelcol: Option<&Path>,
     rendered: api::RenderRecipeResponse,
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
-    let lines = read(file)?;
-
     let spinner = spinner("reading the sample");
     let response = match otelcol {
         Some(binary) => run_here(binary, rendered, lines).await,
@@ -46,42 +87,6 @@ pub async fn run(
     };
     spinner.finish_and_clear();
     out.show(&response?, samples::logs)
-}
-
-/// The first lines of the file. They are not decoded here, so that the sample shows what the source would make of them.
-fn read(file: &Path) -> Result<Vec<u8>, Failure> {
-    let mut bytes = files::read_start(file, BYTES_MAX)?;
-    let unusable = |why: &str| Failure::usage(format!("{} {why}", file.display()));
-    match bytes.trim_ascii() {
-        [] => return Err(unusable("has no lines")),
-        [0x1f, 0x8b, ..] => {
-            return Err(unusable("is compressed").hint("pipe it through zcat into `--sample -`"));
-        }
-        [0xff, 0xfe, ..] => {
-            notice("the file is UTF-16, so its source needs `--set encoding=utf-16le`")
-        }
-        [0xfe, 0xff, ..] => {
-            notice("the file is UTF-16, so its source needs `--set encoding=utf-16be`")
-        }
-        _ => {}
-    }
-
-    let breaks = bytes.iter().enumerate().filter(|(_, it)| **it == b'\n');
-    let (lines, last) = breaks
-        .take(LINES_MAX)
-        .fold((0, 0), |(lines, _), (at, _)| (lines + 1, at));
-    // In UTF-16LE, a zero completes the line feed.
-    let end = last + 1 + usize::from(last % 2 == 0 && bytes.get(last + 1) == Some(&0));
-
-    let is_cut = lines == LINES_MAX || lines > 0 && bytes.len() == BYTES_MAX;
-    if is_cut && end < bytes.len() {
-        bytes.truncate(end);
-        notice(format_args!(
-            "using the first {}",
-            plural(lines as u64, "line")
-        ));
-    }
-    Ok(bytes)
 }
 
 /// A sample takes one family, and the file of `-f` can have other objects too.
@@ -113,9 +118,7 @@ async fn run_here(
     };
     let config = rendered.config.into_iter().map(file).collect();
 
-    let collector = Collector::open(binary).await;
-    let collector = collector
-        .map_err(|error| Failure::usage(format!("cannot run {}: {error}", binary.display())))?;
+    let collector = content::open(binary).await?;
 
     let failed = |error: leaktest::SampleError| {
         Failure::new(
