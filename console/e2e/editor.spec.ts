@@ -1,10 +1,17 @@
 import { readFile } from 'node:fs/promises'
+import { create, fromBinary, toBinary } from '@bufbuild/protobuf'
 import type { Page } from '@playwright/test'
+import {
+  RecordChangeKind,
+  ReviewContentRequestSchema,
+  ReviewContentResponseSchema,
+} from '../src/gen/muster/v1/authoring_pb'
 import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../src/gen/muster/v1/types_pb'
 import { expectAccessible, loadAxe } from './support/axe'
 import { act, button, card, goTo, heading, link, typeManifest } from './support/console'
+import { grpcWebResponse, messageOf } from './support/grpcWeb'
 import { family, OVERLAY, plan, POLICY } from './support/manifests'
 import { OFTEN } from './support/server'
 import { expect, test } from './support/test'
@@ -204,6 +211,39 @@ test('the editor completes, draws and checks a config', async ({ page, server })
     await loadAxe(page)
     await expectAccessible(page, 'sample')
   })
+})
+
+test('the editor shows what an edit does to records, as text', async ({ page, server }) => {
+  await server.simulate({ agent: 2 })
+  await server.apply(`${plan('quick')}---\n${family()}`)
+  await server.rollOut('logs', 'quick')
+  await page.goto('/families/logs/edit')
+  const records = card(page, 'Records')
+
+  await typeManifest(page, family({ processors: 'redaction, batch' }))
+  await expect(records).toContainText(/Not checked.*--otelcol/)
+
+  const change = {
+    kind: RecordChangeKind.FIELD_CHANGED,
+    summary: 'body differs in 1 of 2 logs',
+    example: '<b>paid</b>',
+  }
+  const response = create(ReviewContentResponseSchema, { roles: [{ role: 'agent', changes: [change] }] })
+  await page.route('**/ReviewContent', (route) =>
+    route.fulfill(grpcWebResponse(toBinary(ReviewContentResponseSchema, response))),
+  )
+  const request = page.waitForRequest('**/ReviewContent')
+  await records
+    .getByLabel('Samples')
+    .setInputFiles({ name: 'app.log', mimeType: 'text/plain', buffer: Buffer.from('paid\n') })
+  const sent = fromBinary(ReviewContentRequestSchema, messageOf(await request))
+  expect(sent.samples.map(({ name, content }) => [name, Buffer.from(content).toString()])).toEqual([
+    ['app.log', 'paid\n'],
+  ])
+  expect(sent.manifest?.yaml).toContain('redaction')
+  await expect(records).toContainText('agent: body differs in 1 of 2 logs<b>paid</b>')
+  await loadAxe(page)
+  await expectAccessible(page, 'records')
 })
 
 test('a preview leads with effects, and shows rows and groups', async ({ page, server }) => {

@@ -3,6 +3,7 @@ import { useMemo, useRef, useState, type ReactNode } from 'react'
 import { useUnknownKeys } from '../../api/attributeKeys'
 import { useDenial } from '../../api/caller'
 import { namedQuery } from '../../api/query'
+import { RecordChanges } from '../../components/RecordChanges'
 import { loadRevisions } from '../../components/useRevisions'
 import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
@@ -28,7 +29,7 @@ import { SampleRun } from './SampleRun'
 import { SaveAction } from './SaveAction'
 import { TextChanges } from './TextChanges'
 import { useMerge, type Merge, type Stored } from './useMerge'
-import { validate } from './validate'
+import { asManifests, validate } from './validate'
 import { ValidationList } from './ValidationList'
 import { Views } from './Views'
 
@@ -90,6 +91,7 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, who
   })
   const checked = text === settled && !validation.isPlaceholderData ? validation.data : undefined
   const hasErrors = checked?.problems.some(({ severity }) => severity === 'error') === true
+  const isValidEdit = checked !== undefined && !hasErrors && text !== expected?.yaml
 
   function blocker(): string | undefined {
     if (readOnly) return readOnly
@@ -173,6 +175,9 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, who
               </Loaded>
             )}
           </Card>
+          {expected && families[0] && (
+            <RecordChanges manifest={isValidEdit ? asManifests(families[0].yaml)[0] : undefined} />
+          )}
           {validation.data?.patch && (
             <Card title="Patch" flush>
               <DiffView label="Patch" lines={parseUnified(validation.data.patch)} />

@@ -3,6 +3,7 @@ import { useNavigate } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { call, newIdempotencyKey, rpc } from '../../api/client'
 import { isTransient } from '../../api/errors'
+import { RecordChanges } from '../../components/RecordChanges'
 import type { RenderRecipeResponse } from '../../gen/muster/v1/authoring_pb'
 import type { Manifest, PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
@@ -90,6 +91,7 @@ export default function ConfirmProposal({ proposal, onClose }: { proposal: Propo
       run={confirm}
     >
       <ReviewDetails review={review} warnings={rendered.advice.map(describeAdvice)} />
+      <RecordChanges manifest={manifests[0]} />
     </ActionDialog>
   )
 }
