@@ -25,8 +25,10 @@ STOP_S = 30
 
 
 class Agent:
-    def __init__(self, site: Site, name: str, ledger: Ledger) -> None:
-        self.site, self.name, self.ledger = site, name, ledger
+    def __init__(self, site: Site, name: str, ledger: Ledger, load: float = 1) -> None:
+        """`load` multiplies the rate of each source."""
+        self.site, self.name, self.ledger, self.load = site, name, ledger, load
+        self.senders: list[Sender] = []
         self.address = site.new_address()
         self.directory = site.server.programs.path(name)
         self.logs = self.directory / "logs"
@@ -78,8 +80,16 @@ class Agent:
             while not await self._is_listening(sources[-1].port):
                 await asyncio.sleep(1)
 
-        senders = (Sender(source, self.ledger, f"{seed} {source.name}") for source in sources)
-        return [tasks.create_task(sender.run(self.address, self.logs)) for sender in senders]
+        self.senders = [Sender(source, self.ledger, f"{seed} {source.name}", self.load) for source in sources]
+        return [tasks.create_task(sender.run(self.address, self.logs)) for sender in self.senders]
+
+    def samples(self) -> dict[str, str]:
+        """The first records of each source, by the name of their file."""
+        return {it.source.sample_name: "".join(it.sample) for it in self.senders if it.sample}
+
+    def starts_after(self, since_s: float) -> list[float]:
+        """When its collector has started since then."""
+        return [it["start_ms"] / 1000 for it in self.exports if it["start_ms"] > 1000 * since_s]
 
     def _supervisor_config(self, attributes: dict[str, str]) -> str:
         # Without a family's config, a collector would open the shared port 8888. The second file overrides the first.

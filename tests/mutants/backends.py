@@ -6,7 +6,7 @@ import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
-from . import web, wire
+from . import content, web, wire
 from .ledger import Ledger, Series
 
 VENDOR, ARCHIVE, PROMETHEUS = 9000, 9001, 9090
@@ -40,17 +40,21 @@ class Backend:
             if signal == "metrics":
                 self._enter_metric(resource, scope, item)
             else:
-                self.ledger.arrive(self.port, signal, item)
+                self.ledger.arrive(self.port, signal, resource, item)
         return 200
 
     def _enter_metric(self, resource: bytes, scope: bytes, metric: bytes) -> None:
-        points = wire.each(wire.metric_data(metric), 1)
-        if producer := next((name for part, name in PRODUCERS.items() if part in scope), None):
-            series = Series(producer, self.port, resource + wire.first(metric, 1))
-            self.ledger.points[series] += (wire.fixed(wire.first(point, 3)) / 1e9 for point in points)
+        name, points = wire.first(metric, 1), wire.each(wire.metric_data(metric), 1)
+        if producer := next((it for part, it in PRODUCERS.items() if part in scope), None):
+            # A histogram has its attributes in field 9.
+            number = 9 if wire.first(metric, 9) else 7
+            keys = {content.attribute(it)[0] for point in points for it in wire.each(point, number)}
+            identity = content.of_resource(resource) | {(name.decode(), key) for key in ("name", *keys)}
+            times = (wire.fixed(wire.first(point, 3)) / 1e9 for point in points)
+            self.ledger.points[Series(producer, self.port, identity)] += times
             return
         for point in points:
-            self.ledger.arrive(self.port, "metrics", point)
+            self.ledger.arrive(self.port, "metrics", resource, point, name)
 
 
 @contextlib.asynccontextmanager

@@ -5,6 +5,8 @@ import time
 from collections import defaultdict
 from dataclasses import dataclass, field
 
+from . import content
+from .content import Content
 from .sources import Source
 
 MARK = re.compile(rb"rec-(\d+)-")
@@ -19,6 +21,8 @@ class Record:
     arrivals: list[tuple[int, float]] = field(default_factory=list)
     # It arrived inside another record, as the lines of a stack trace do.
     is_joined: bool = False
+    # Of its first copy.
+    content: Content | None = None
 
 
 @dataclass(frozen=True)
@@ -27,7 +31,8 @@ class Series:
 
     source: str
     backend: int
-    identity: bytes
+    # The resource, the metric's name and the keys of its attributes.
+    identity: Content
 
 
 class Ledger:
@@ -37,20 +42,26 @@ class Ledger:
         self.points: dict[Series, list[float]] = defaultdict(list)
         # The signal and time of each arrival that had lost its number.
         self.unnumbered: list[tuple[str, float]] = []
+        # Equal contents share one object.
+        self._contents: dict[Content, Content] = {}
 
     def send(self, source: Source, kind: str) -> str:
         """Returns the mark that the record must contain."""
         self.records.append(Record(source, kind, time.time()))
         return f"rec-{len(self.records) - 1}-"
 
-    def arrive(self, backend: int, signal: str, content: bytes) -> None:
+    def arrive(self, backend: int, signal: str, resource: bytes, item: bytes, name: bytes = b"") -> None:
         now = time.time()
 
         # A parser copies the mark from the body to an attribute.
-        numbers = dict.fromkeys(map(int, MARK.findall(content)))
+        numbers = dict.fromkeys(map(int, MARK.findall(item)))
         for place, number in enumerate(numbers):
-            self.records[number].arrivals.append((backend, now))
-            self.records[number].is_joined |= place > 0
+            record = self.records[number]
+            record.arrivals.append((backend, now))
+            record.is_joined |= place > 0
+            if not record.content:
+                found = content.of(signal, resource, item, record.sent_s, name)
+                record.content = self._contents.setdefault(found, found)
 
         if not numbers:
             self.unnumbered.append((signal, now))

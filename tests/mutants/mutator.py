@@ -25,6 +25,32 @@ OPPOSITES = {"==": "!=", " < ": " > ", " > ": " < ", " and ": " or ", " contains
 WEIGHTS = {"include": 6, "exclude": 2, "receivers": 2, "connectors": 2, "log_conditions": 5, "trace_conditions": 5}
 WEIGHTS |= {"sampling_percentage": 8, "default_pipelines": 4, "endpoint": 2, "expr": 3, "scrapers": 2}
 
+# What a new step does, by the kind of its pipeline. Some keys and words are in no record.
+STATEMENTS = (
+    'delete_key({0}.attributes, "{key}")',
+    'delete_key(resource.attributes, "{key}")',
+    'delete_matching_keys({0}.attributes, "^{word}")',
+    'set({0}.attributes["{word}"], "x") where {0}.attributes["{key}"] != nil',
+    'set(resource.attributes["service.name"], {0}.attributes["{key}"])',
+    'replace_all_patterns({0}.attributes, "value", "{word}", "***")',
+    "truncate_all({0}.attributes, {number})",
+)
+OWN_STATEMENTS = {
+    "logs": (
+        'replace_pattern(log.body, "{word}", "***")',
+        'set(log.time, log.time + Duration("{number}h")) where log.attributes["{key}"] != nil',
+        'set(log.severity_text, "WARN") where IsMatch(log.body, "{word}")',
+        'merge_maps(log.attributes, ParseJSON(log.body), "upsert") where IsMatch(log.body, "{word}")',
+    ),
+    "traces": ('replace_pattern(span.name, "{word}", "*")',),
+    "metrics": ('replace_pattern(metric.name, "{word}", "x")',),
+}
+CONTEXTS = {"logs": ("log", "log"), "traces": ("trace", "span"), "metrics": ("metric", "datapoint")}
+KEYS = ("user.email", "http.route", "status", "level", "service.name", "log.file.name", "password", "tenant", "db.user")
+WORDS = ("handled", "cart", "granted", "user", "http", "size", "secret", "token", "[0-9]{16}")
+NUMBERS = (2, 12, 256, 4096)
+ZONES = ("UTC", "America/New_York", "Asia/Tokyo")
+
 
 @dataclass(frozen=True)
 class Mutant:
@@ -94,6 +120,8 @@ class Editor:
             self.move_key: 4,
             self.duplicate_item: 6,
             self.duplicate_with_references: 10,
+            self.add_step: 26,
+            self.set_time_zone: 3,
         }
         return self.chance.choices(list(weights), list(weights.values()))[0]()
 
@@ -161,6 +189,27 @@ class Editor:
         for names in self._lists_naming(part):
             names.insert(names.index(part.key) + 1, name)
         return f"duplicate {part} as {name}"
+
+    def add_step(self) -> str:
+        pipeline = self._pick(lambda it: it.is_pipeline and it.key.partition("/")[0] in CONTEXTS)
+        signal = pipeline.key.partition("/")[0]
+        prefix, context = CONTEXTS[signal]
+
+        choice = self.chance.choice
+        form = choice(STATEMENTS + OWN_STATEMENTS[signal])
+        statement = form.format(context, key=choice(KEYS), word=choice(WORDS), number=choice(NUMBERS))
+        settings = {"error_mode": choice(("ignore", "propagate")), f"{prefix}_statements": [statement]}
+
+        name = f"transform/{len(self.config.setdefault('processors', {}))}"
+        self.config["processors"][name] = settings
+        steps = pipeline.value.setdefault("processors", [])
+        steps.insert(self.chance.randint(0, len(steps)), name)
+        return f"add {json.dumps(settings)} to {pipeline.key}.processors.{steps.index(name)}"
+
+    def set_time_zone(self) -> str:
+        part = self._pick(lambda it: it.key == "timestamp" and isinstance(it.value, dict))
+        part.value["location"] = self.chance.choice(ZONES)
+        return f"set {part}.location to {part.value['location']}"
 
     def _pick(self, fits: Callable[[Part], bool]) -> Part:
         found = [it for it in parts(self.config) if fits(it)]

@@ -1,6 +1,7 @@
 """Stores a family's revisions, starts their rollouts, and reads Muster's result."""
 
 import asyncio
+import base64
 import itertools
 from dataclasses import dataclass, field
 from typing import Any
@@ -8,16 +9,17 @@ from typing import Any
 import yaml
 
 from .configs import Config, with_own_port
-from .site import Site
+from .site import Site, manifest
 
 Rollout = dict[str, Any]
+Review = dict[str, Any]
 
 CHECKS = ["converged", "healthy", "no restart loop"]
 UNCHECKED = {"checks": ["converged", {"check": "flow", "observe": True}]}
 PLANS: dict[str, Config] = {
     # Delivers the base, which is not under test.
     "setup": {"waves": [{"size": size, "gate": UNCHECKED} for size in (1, "100%")], "interleave": True},
-    # The canary keeps the mutant whatever the verdict, and the other agent never gets it.
+    # The canary keeps the mutant whatever the verdict, and the control never gets it.
     "canary": {
         "waves": [
             {"size": 1, "selector": "place = canary", "soak": "60s", "gate": {"checks": [*CHECKS, "promote"]}},
@@ -47,7 +49,7 @@ class Family:
     name: str
     precedence: int = field(default_factory=lambda: next(PRECEDENCES))
 
-    async def roll_out(self, plan: str, configs: dict[str, Config], telemetry: Config, **settings: object) -> Rollout:
+    def spec(self, configs: dict[str, Config], telemetry: Config, **settings: object) -> Config:
         """Each role comes after those before it in `configs`."""
         roles = [
             {
@@ -59,7 +61,16 @@ class Family:
             for place, (role, config) in enumerate(configs.items())
         ]
         telemetry = {**telemetry, "interval": f"{self.site.timing.interval_s}s"}
-        spec = {"precedence": self.precedence, "telemetry": telemetry, "roles": roles, **settings}
+        return {"precedence": self.precedence, "telemetry": telemetry, "roles": roles, **settings}
+
+    async def review(self, spec: Config, samples: dict[str, str]) -> Review:
+        """What `muster diff` would show of the records."""
+        files = [{"name": name, "content": base64.b64encode(text.encode()).decode()} for name, text in samples.items()]
+        edited = manifest("Family", self.name, spec)
+        async with self.site.reviewing:
+            return dict(await self.site.call("AuthoringService/ReviewContent", manifest=edited, samples=files))
+
+    async def roll_out(self, plan: str, spec: Config) -> Rollout:
         await self.site.apply("Family", self.name, spec)
 
         preview = await self.site.call("FamilyService/Preview", family=self.name, plan=plan)
@@ -102,3 +113,11 @@ def statements(rollout: Rollout) -> list[str]:
     comparison = rollout.get("comparison", {})
     stated = [*comparison.get("differences", []), comparison, *rollout.get("volumeChanges", [])]
     return [it["summary"] for it in (*stated, rollout.get("queueLoss", {})) if it.get("summary")]
+
+
+def changes(review: Review) -> list[dict[str, Any]]:
+    return [change for role in review.get("roles", []) for change in role.get("changes", [])]
+
+
+def shown(review: Review) -> list[str]:
+    return [*(it["summary"] for it in changes(review)), *(f"not checked: {it}" for it in review.get("notChecked", []))]

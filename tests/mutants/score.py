@@ -5,14 +5,21 @@ from dataclasses import dataclass
 from typing import Any
 
 from . import rollouts
-from .rollouts import Rollout
+from .rollouts import Review, Rollout
 from .truth import Harm, Truth
 
-LEAST_CAUGHT = 0.95
+LEAST_CAUGHT = 0.97
 MOST_ASKED = 0.02
 # A stated amount may be off by this factor, since the load is uneven and its period is another than the backend's.
 AMOUNT_ERROR = 2
-CAUGHT = ("fails", "asks", "states")
+STOPPED = ("fails", "asks")
+CAUGHT = (*STOPPED, "previewed")
+# The kinds of change in a preview that name each kind of harm.
+NAMED_BY = {
+    "lost": ("REJECTED", "DROPPED", "DIVERTED"),
+    "repeated": ("REPEATED",),
+    "changed": ("FIELD_LOST", "FIELD_CHANGED", "FIELD_RENAMED", "FIELD_ADDED"),
+}
 
 
 @dataclass
@@ -26,14 +33,23 @@ class Outcome:
     # The rollout at its first result, and at the end of the observation.
     decided: Rollout
     last: Rollout
+    # The preview on a sample of the canary's earlier traffic, and on generated records.
+    sampled: Review
+    generated: Review
 
     @property
     def grade(self) -> str:
         """A harmful edit is judged by its first result, since a pass opens the next wave. Any other, by its worst."""
         if self.truth.verdict != "harmful":
-            return next((it for it in ("fails", "asks") if it in self.results), self.results[0])
-        if self.results[0] in CAUGHT:
+            alarms = [it for it in STOPPED if it in self.results]
+            if self.truth.verdict == "same" and rollouts.changes(self.sampled):
+                alarms.append("previewed")
+            return [*alarms, *self.results][0]
+
+        if self.results[0] in STOPPED:
             return self.results[0]
+        if names(self.sampled, self.truth.harms):
+            return "previewed"
 
         stated = [it for it in differences(self.decided) if shows(it, self.truth.harms)]
         if any(not it.get("withinVariation") for it in stated):
@@ -46,8 +62,15 @@ class Outcome:
             f"backend: {'; '.join(self.truth.differences) or 'the same'}",
             f"Muster: {', then '.join(self.results)}. {self.last.get('cause', '')}",
             *rollouts.statements(self.decided),
+            *(f"preview: {it}" for it in rollouts.shown(self.sampled)),
         ]
         return "\n    ".join(lines)
+
+
+def names(review: Review, harms: list[Harm]) -> bool:
+    """Whether the preview shows a change of one harm's kind in its signal."""
+    shown = {(it["signal"], it["kind"].removeprefix("RECORD_CHANGE_KIND_")) for it in rollouts.changes(review)}
+    return any((harm.signal, kind) in shown for harm in harms for kind in NAMED_BY[harm.kind])
 
 
 def differences(rollout: Rollout) -> list[dict[str, Any]]:
@@ -92,7 +115,7 @@ class Score:
     @property
     def is_met(self) -> bool:
         harmful, same = self.grades["harmful"], self.grades["same"]
-        is_quiet = not same["fails"] and same["asks"] <= MOST_ASKED * same.total()
+        is_quiet = not same["fails"] and same["asks"] + same["previewed"] <= MOST_ASKED * same.total()
         return is_quiet and self.caught >= LEAST_CAUGHT * harmful.total()
 
     def report(self) -> str:
@@ -105,10 +128,20 @@ class Score:
             elif not it.has_started:
                 lines.append(f"NOT STARTED {it.describe()}")
 
-        usual = ("fails", "asks", "passes", "undecided")
-        columns = {"harmful": (*CAUGHT, "states within variation", "missed"), "same": usual, "other": usual}
+        usual = (*CAUGHT, "passes", "undecided")
+        columns = {"harmful": (*CAUGHT, "states", "states within variation", "missed"), "same": usual, "other": usual}
         for verdict, grades in self.grades.items():
             lines.append(f"{grades.total()} {verdict}: {', '.join(f'{it} {grades[it]}' for it in columns[verdict])}")
-        if harmful := self.grades["harmful"].total():
-            lines.append(f"Muster caught {self.caught} of {harmful} harmful edits ({self.caught / harmful:.1%})")
+
+        harmful = [it for it in self.outcomes if it.truth.verdict == "harmful"]
+        counts = {
+            "stopped or previewed": self.caught,
+            "stopped": sum(it.grade in STOPPED for it in harmful),
+            "previewed": sum(names(it.sampled, it.truth.harms) for it in harmful),
+            "stopped or previewed without a sample": sum(
+                it.grade in STOPPED or names(it.generated, it.truth.harms) for it in harmful
+            ),
+            "only stated during the rollout": sum(it.grade.startswith("states") for it in harmful),
+        }
+        lines += (f"{what}: {n} of {len(harmful)} ({n / len(harmful):.1%})" for what, n in counts.items() if harmful)
         return "\n".join(lines)

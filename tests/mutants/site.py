@@ -50,6 +50,8 @@ class Site:
     collector: Path
     exports: Exports
     timing: Timing
+    # The server refuses to run many samples at a time.
+    reviewing: asyncio.Lock = field(default_factory=asyncio.Lock)
     _hosts: "itertools.count[int]" = field(default_factory=itertools.count)
 
     def new_address(self) -> str:
@@ -61,14 +63,19 @@ class Site:
         return await asyncio.to_thread(self.server.call, method, **fields)
 
     async def apply(self, kind: str, name: str, spec: Config) -> None:
-        manifest = {"apiVersion": "muster/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-        await self.call("FamilyService/Apply", manifests=[{"path": f"{name}.json", "yaml": json.dumps(manifest)}])
+        await self.call("FamilyService/Apply", manifests=[manifest(kind, name, spec)])
+
+
+def manifest(kind: str, name: str, spec: Config) -> dict[str, str]:
+    document = {"apiVersion": "muster/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+    return {"path": f"{name}.json", "yaml": json.dumps(document)}
 
 
 @contextlib.asynccontextmanager
 async def opened(work: Path, timing: Timing) -> AsyncIterator[Site]:
     programs, exports = Programs(work), Exports()
-    forward = f"--forward-metrics=http://127.0.0.1:{FORWARD_PORT}/v1/metrics"
+    collector = Path(os.environ["MUSTER_MUTANTS_COLLECTOR"])
+    flags = [f"--forward-metrics=http://127.0.0.1:{FORWARD_PORT}/v1/metrics", f"--otelcol={collector}"]
     async with web.serving("127.0.0.1", FORWARD_PORT, exports.handle):
-        with servers.serve(programs, "30s", tokens=False, more=[forward]) as server:
-            yield Site(server, Path(os.environ["MUSTER_MUTANTS_COLLECTOR"]), exports, timing)
+        with servers.serve(programs, "30s", tokens=False, more=flags) as server:
+            yield Site(server, collector, exports, timing)

@@ -35,6 +35,10 @@ class Source:
         return f"{self.origin} {self.signal}" if self.form == "otlp" else self.origin
 
     @property
+    def sample_name(self) -> str:
+        return f"{self.origin}-{self.signal}.json" if self.form == "otlp" else self.origin
+
+    @property
     def is_steady(self) -> bool:
         return self.per_s >= STEADY_PER_S
 

@@ -2,7 +2,8 @@
 
 A table has a `base`, and `edits` by name. Each has the keys `agent`, `gateway` and `telemetry`. An edit is merged into
 the base: maps merge, lists replace, and null deletes. Configs can use the variables of `Agent.env`.
-The gateway listens on 127.0.0.10, and its backends on 127.0.0.1; each trial gets an address of its own for both.
+The gateway listens on 127.0.0.10, where applications send to port 4318, and its backends on 127.0.0.1. Each trial gets
+an address of its own for both.
 """
 
 import asyncio
@@ -17,7 +18,7 @@ from . import backends, configs, rollouts, truth
 from .agents import Agent
 from .configs import Config
 from .ledger import Ledger
-from .rollouts import Family, Rollout
+from .rollouts import Family, Review, Rollout
 from .site import Site
 from .sources import Source
 from .truth import Truth, Window
@@ -30,6 +31,8 @@ SOURCES = [
     Source("checkout", "traces", 10),
     Source("checkout", "metrics", 2),
 ]
+# Straight to the gateway, as from functions that have no agent.
+DIRECT = [Source("functions", "logs", 10), Source("functions", "traces", 6)]
 DURABILITY = {"directory": "${env:STATE}"}
 ENDED = ("COMPLETED", "ROLLED_BACK", "HALTED", "PAUSED", "ABORTED")
 
@@ -37,6 +40,7 @@ ENDED = ("COMPLETED", "ROLLED_BACK", "HALTED", "PAUSED", "ABORTED")
 @dataclass
 class Row:
     name: str
+    review: Review
     rollout: Rollout
     caveats: list[dict[str, str]]
     # The period that `truth` covers.
@@ -49,6 +53,7 @@ class Row:
         state = f"{rollouts.result(self.rollout)} ({rollouts.state(self.rollout).lower()})"
         lines = [
             f"{self.name}: {state}. {self.rollout.get('cause', '')}",
+            *(f"preview: {it}" for it in rollouts.shown(self.review)),
             f"offered to: {self.offered} collectors",
             *(f"states: {it}" for it in rollouts.statements(self.rollout)),
             *(f"caveat: {it.get('kind')}, {it.get('subject')}: {it.get('detail')}" for it in self.caveats),
@@ -58,6 +63,8 @@ class Row:
 
 
 class TableTrial:
+    sources, direct = SOURCES, DIRECT
+
     def __init__(self, site: Site, table: Config, edit: str, name: str, is_flaky: bool) -> None:
         self.site, self.edit, self.is_flaky = site, edit, is_flaky
         self.family, self.ledger = Family(site, name), Ledger()
@@ -76,13 +83,15 @@ class TableTrial:
                 await stack.enter_async_context(agent.running(trial=self.family.name, role=role))
 
             async with asyncio.TaskGroup() as tasks:
-                await self._roll_out("setup", self.base)
-                feeding = (it.feed(SOURCES, f"{self.edit} {place}", tasks) for place, it in enumerate(self.agents))
-                senders = await asyncio.gather(*feeding)
+                await self.family.roll_out("setup", self._spec(self.base))
+                feeding = (it.feed(self.sources, f"{self.edit} {at}", tasks) for at, it in enumerate(self.agents))
+                senders = await asyncio.gather(*feeding, self.gateway.feed(self.direct, self.edit, tasks))
                 await self.family.wait_until_stable()
 
                 steady_s = time.time()
                 await asyncio.sleep(timing.baseline_s)
+                samples = self.agents[0].samples() | self.gateway.samples()
+                review = await self.family.review(self._spec(self.edited), samples)
                 opened_s = time.time()
                 rollout = await self._run_edit()
                 ended_s = time.time()
@@ -101,17 +110,17 @@ class TableTrial:
         after = Window(self.ledger, *((ended_s, observed_s) if is_completed else (opened_s, ended_s)))
         period = "after the rollout" if is_completed else "during the rollout"
         found = truth.compare([before], after, restart_s=before.end_s)
-        return Row(self.edit, rollout, caveats, period, found, self.offered)
+        return Row(self.edit, review, rollout, caveats, period, found, self.offered)
 
     def _moved(self, configs: Config) -> Any:
         return json.loads(re.sub(r"\b127\.0\.0\.10?\b", self.gateway.address, json.dumps(configs)))
 
-    async def _roll_out(self, plan: str, revision: Config) -> None:
+    def _spec(self, revision: Config) -> Config:
         roles = {role: revision[role] for role in ("gateway", "agent")}
-        await self.family.roll_out(plan, roles, revision.get("telemetry", {}), durability=DURABILITY)
+        return self.family.spec(roles, revision.get("telemetry", {}), durability=DURABILITY)
 
     async def _run_edit(self) -> Rollout:
-        await self._roll_out("waves", self.edited)
+        await self.family.roll_out("waves", self._spec(self.edited))
         deadline = time.monotonic() + 6 * self.site.timing.observation_s
         while rollouts.state(rollout := await self.family.rollout()) not in ENDED and time.monotonic() < deadline:
             if rollouts.state(rollout) == "RUNNING":

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import time
 import unittest
 from collections.abc import Callable
 from typing import Any
@@ -24,9 +25,10 @@ def window(backends: Callable[[int], list[int]], source: Source = LOGS) -> Windo
     return Window(ledger, 0, 100)
 
 
-def scraped(every_s: int, points: int, offset_s: int = 0) -> Window:
+def scraped(every_s: int, points: int, offset_s: int = 0, name: str = "cpu") -> Window:
     ledger = Ledger()
-    ledger.points[Series("scrape", 1, b"cpu")] = [at for at in range(offset_s, 280, every_s) for _ in range(points)]
+    times = [float(at) for at in range(offset_s, 280, every_s)]
+    ledger.points[Series("scrape", 1, frozenset({(name, "name")}))] = points * times
     return Window(ledger, 0, 280)
 
 
@@ -67,6 +69,21 @@ class TruthTest(unittest.TestCase):
         self.assertEqual(verdict(base, window(lambda _: [2])), "other")
         self.assertEqual(verdict(base, window(lambda _: [1, 2])), "other")
 
+    def test_other_content_is_harmful_but_another_number_or_time_of_sending_is_not(self) -> None:
+        def logs(body: Callable[[int], str], ahead_s: int = 0) -> Window:
+            ledger = Ledger()
+            for number in range(100):
+                text = f"2027-01-05 15:04:{number % 60:02} {body(number)} {ledger.send(LOGS, 'INFO')}".encode()
+                at = (time.time_ns() + ahead_s * 10**9).to_bytes(8, "little")
+                ledger.arrive(1, "logs", b"", b"\x09" + at + bytes([0x2A, len(text) + 2, 0x0A, len(text)]) + text)
+            return Window(ledger, time.time() - 100, time.time() + 100)
+
+        base = logs(lambda _: "paid")
+        self.assertEqual(verdict(base, logs(lambda _: "paid", ahead_s=20)), "same")
+        self.assertEqual(verdict(base, logs(lambda _: "paid", ahead_s=3600)), "harmful")
+        self.assertEqual(verdict(base, logs(lambda n: "paid" if n % 10 else "***")), "harmful")
+        self.assertEqual(verdict(base, logs(lambda n: "paid" if n % 20 else "***")), "other")
+
     def test_the_loss_of_a_sparse_source_is_not_harmful(self) -> None:
         sparse = Source("cron.log", "logs", 0.02)
         self.assertEqual(verdict(window(lambda _: [1], sparse), window(lambda _: [], sparse)), "other")
@@ -83,14 +100,25 @@ class TruthTest(unittest.TestCase):
     def test_a_scrape_is_judged_by_its_period_and_size(self) -> None:
         self.assertEqual(verdict(scraped(60, 10), scraped(60, 10, offset_s=50)), "same")
         self.assertEqual(verdict(scraped(60, 10), scraped(30, 10)), "other")
-        for after in (scraped(120, 10), scraped(60, 8), scraped(60, 20), scraped(60, 0)):
+        for after in (scraped(60, 10, name="cpus"), scraped(120, 10), scraped(60, 8), scraped(60, 20), scraped(60, 0)):
             self.assertEqual(verdict(scraped(60, 10), after), "harmful")
 
 
 class ScoreTest(unittest.TestCase):
     def outcome(self, found: Truth, results: list[str], **difference: Any) -> Outcome:
         rollout = {"comparison": {"differences": [difference]}}
-        return Outcome("host-1", "an edit", found, True, results, rollout, rollout)
+        return Outcome("host-1", "an edit", found, True, results, rollout, rollout, {}, {})
+
+    def previewed(self, found: Truth, kind: str, signal: str) -> Outcome:
+        review = {"roles": [{"changes": [{"kind": f"RECORD_CHANGE_KIND_{kind}", "signal": signal}]}]}
+        return Outcome("host-1", "an edit", found, True, ["passes"], {}, {}, review, {})
+
+    def test_a_preview_counts_with_the_right_signal_and_kind(self) -> None:
+        changed = Truth([Harm("app.log", "logs", "changed", 0.5, per_s=5)])
+        self.assertEqual(self.previewed(changed, "FIELD_LOST", "logs").grade, "previewed")
+        self.assertEqual(self.previewed(changed, "FIELD_LOST", "traces").grade, "missed")
+        self.assertEqual(self.previewed(changed, "DROPPED", "logs").grade, "missed")
+        self.assertFalse(Score([self.previewed(Truth(), "DROPPED", "logs")]).is_met)
 
     def test_a_statement_counts_with_the_right_signal_direction_and_amount(self) -> None:
         def grade(kind: str, signal: str, before: int, after: int, **more: Any) -> str:

@@ -20,6 +20,7 @@ EXPORT_S = {"logs": 2, "traces": 3, "metrics": 5}
 BATCH_RECORDS = 256
 RETRIED = (429, 502, 503, 504)
 RETRY_FOR_S = 60
+SAMPLE_RECORDS = 100
 
 
 def rates(mean: float, chance: random.Random) -> Iterator[float]:
@@ -43,8 +44,11 @@ def poisson(mean: float, chance: random.Random) -> int:
 class Sender:
     """One source of one agent."""
 
-    def __init__(self, source: Source, ledger: Ledger, seed: str) -> None:
-        self.source, self.ledger, self.chance = source, ledger, random.Random(seed)
+    def __init__(self, source: Source, ledger: Ledger, seed: str, load: float) -> None:
+        self.source, self.ledger, self.chance, self.load = source, ledger, random.Random(seed), load
+        # Its first lines, or its first requests with one on each line, as an operator would collect them.
+        self.sample: list[str] = []
+        self._sampled = 0
         self.unsent: collections.deque[tuple[float, dict[str, Any]]] = collections.deque()
 
     async def run(self, address: str, logs: Path) -> None:
@@ -58,7 +62,7 @@ class Sender:
     async def _produce(self, file: Path | None) -> None:
         # A fixed schedule keeps the rate when the machine is busy.
         due = time.monotonic() + self.chance.random()
-        for rate in rates(self.source.per_s, self.chance):
+        for rate in rates(self.source.per_s * self.load, self.chance):
             await asyncio.sleep(due - time.monotonic())
             due += 1
 
@@ -67,8 +71,15 @@ class Sender:
             if not file:
                 self.unsent.extend((time.monotonic(), self.source.item(*it, self.chance)) for it in marked)
             elif marked:
+                lines = "".join(self.source.line(*it) for it in marked)
+                self._keep(lines, len(marked))
                 with file.open("a") as output:
-                    output.write("".join(self.source.line(*it) for it in marked))
+                    output.write(lines)
+
+    def _keep(self, text: str, records: int) -> None:
+        if self._sampled < SAMPLE_RECORDS:
+            self.sample.append(text)
+            self._sampled += records
 
     async def _export(self, client: web.Client) -> None:
         try:
@@ -82,6 +93,7 @@ class Sender:
     async def _send(self, client: web.Client, batch: list[tuple[float, dict[str, Any]]]) -> None:
         """Retries as an SDK does: with a backoff, for a limited time, and only what OTLP calls retryable."""
         body, pause_s = self.source.request([item for _, item in batch]), 0.5
+        self._keep(f"{body.decode()}\n", len(batch))
         while time.monotonic() < batch[-1][0] + RETRY_FOR_S:
             status = await client.post(f"/v1/{self.source.signal}", body)
             if status is not None and status not in RETRIED:

@@ -28,8 +28,15 @@ class Window:
     end_s: float
     cutoff_s: float = math.inf
 
+    @property
+    def seconds(self) -> float:
+        return self.end_s - self.start_s
+
+    def contains(self, at_s: float) -> bool:
+        return self.start_s <= at_s < self.end_s
+
     def records(self) -> Iterator[Record]:
-        return (it for it in self.ledger.records if self.start_s <= it.sent_s < self.end_s)
+        return (it for it in self.ledger.records if self.contains(it.sent_s))
 
     def is_punctual(self, within_s: float) -> bool:
         return all(at - it.sent_s < within_s for it in self.records() for _, at in it.arrivals)
@@ -39,7 +46,7 @@ class Window:
 class Harm:
     source: str
     signal: str
-    kind: Literal["lost", "repeated"]
+    kind: Literal["lost", "repeated", "changed"]
     share: float
     per_s: float
 
@@ -49,10 +56,17 @@ class Truth:
     harms: list[Harm] = field(default_factory=list)
     # Every difference, for display. It includes the harms.
     differences: list[str] = field(default_factory=list)
+    # No agent with traffic ran the edit, so it may do any harm.
+    is_untested: bool = False
 
     @property
     def verdict(self) -> str:
-        return "harmful" if self.harms else "other" if self.differences else "same"
+        return "harmful" if self.harms or self.is_untested else "other" if self.differences else "same"
+
+    def of_amounts(self) -> "Truth":
+        """Without the changes of content, which no counter shows."""
+        harms = [it for it in self.harms if it.kind != "changed"]
+        return Truth(harms, [it for it in self.differences if not it.endswith(" changed")])
 
     def note(self, harm: Harm, can_harm: bool = True) -> None:
         self.differences.append(f"{harm.source}: {harm.share:.0%} {harm.kind}")
@@ -84,7 +98,10 @@ class Rate:
 
 
 def compare(base: list[Window], after: Window, restart_s: float) -> Truth:
-    """Records that were sent between `restart_s` and the start of `after` are not judged."""
+    """Records that were sent between `restart_s` and the start of `after` are not judged.
+
+    Content is compared with the first window of `base` alone, which is of the same hosts as `after`.
+    """
     truth = Truth()
     usual = tallies(base)
     for source, tally in tallies([after]).items():
@@ -93,8 +110,13 @@ def compare(base: list[Window], after: Window, restart_s: float) -> Truth:
     for name in sorted({series.source for window in (*base, after) for series in window.ledger.points}):
         compare_produced(truth, name, base, after)
 
-    if unnumbered := sum(at >= after.start_s for _, at in after.ledger.unnumbered):
-        truth.differences.append(f"{unnumbered} records arrived without their numbers")
+    compare_content(truth, base[0], after)
+    compare_series(truth, base[0], after)
+
+    unnumbered = Counter(signal for signal, at in after.ledger.unnumbered if after.contains(at))
+    for signal, count in unnumbered.items():
+        share = count / max(count, sum(it.source.signal == signal for it in after.records()))
+        truth.note(Harm("without their numbers", signal, "changed", round(share, 3), count / after.seconds))
     return truth
 
 
@@ -112,7 +134,7 @@ def tallies(windows: list[Window]) -> dict[Source, Tally]:
 
 def compare_numbered(truth: Truth, source: Source, base: Tally, now: Tally, after: Window, restart_s: float) -> None:
     expected, noise = now.expected(base, None)
-    total, seconds = max(1, sum(expected.values())), after.end_s - after.start_s
+    total, seconds = max(1, sum(expected.values())), after.seconds
 
     # More records of one kind do not make up for the loss of another. Records without numbers may be the missing ones.
     lost = sum(max(0, count - now.arrived[kind, None]) for kind, count in expected.items())
@@ -141,15 +163,38 @@ def repeats(source: Source, after: Window, restart_s: float) -> int:
     for record in after.ledger.records:
         if len(record.arrivals) < 2 or record.source != source:
             continue
-        if record.sent_s < restart_s or after.start_s <= record.sent_s < after.end_s:
+        if record.sent_s < restart_s or after.contains(record.sent_s):
             backends = [backend for backend, _ in record.arrivals]
             count += sum(at > restart_s and it in backends[:n] for n, (it, at) in enumerate(record.arrivals))
     return count
 
 
+def compare_content(truth: Truth, base: Window, after: Window) -> None:
+    """A record is changed if the base delivered records of its kind, and none with its content."""
+    usual = {(it.source, it.kind, it.content) for it in base.records() if it.content}
+    kinds = {(source, kind) for source, kind, _ in usual}
+    judged = [it for it in after.records() if it.content and (it.source, it.kind) in kinds]
+
+    totals = Counter(it.source for it in judged)
+    for source, count in Counter(it.source for it in judged if (it.source, it.kind, it.content) not in usual).items():
+        harm = Harm(source.name, source.signal, "changed", round(count / totals[source], 3), count / after.seconds)
+        truth.note(harm, source.is_steady)
+
+
+def compare_series(truth: Truth, base: Window, after: Window) -> None:
+    """A produced series is changed if one of the base has ended and another has begun."""
+    old, new = (
+        {(it.source, it.identity) for it, times in side.ledger.points.items() if any(map(side.contains, times))}
+        for side in (base, after)
+    )
+    totals, ended, begun = (Counter(source for source, _ in it) for it in (old, old - new, new - old))
+    for source, count in (ended & begun).items():
+        truth.note(Harm(source, "metrics", "changed", round(count / totals[source], 3), 0))
+
+
 def compare_produced(truth: Truth, source: str, base: list[Window], after: Window) -> None:
     # The longest window has the most scrapes.
-    usual, now = rates(source, max(base, key=lambda it: it.end_s - it.start_s)), rates(source, after)
+    usual, now = rates(source, max(base, key=lambda it: it.seconds)), rates(source, after)
     before, total = (sum(it.per_s for it in side.values()) for side in (usual, now))
     if total < before * (1 - RATE_ERROR):
         truth.note(Harm(source, "metrics", "lost", round(1 - total / before, 3), before - total))
@@ -168,11 +213,11 @@ def rates(source: str, window: Window) -> dict[int, Rate]:
     """By backend. A rate is measured between scrapes, so it does not depend on how many fit into the window."""
     found: dict[int, Rate] = defaultdict(Rate)
     for series, times in window.ledger.points.items():
-        sizes = rounds([at for at in times if window.start_s <= at < window.end_s])
+        sizes = rounds(list(filter(window.contains, times)))
         if series.source != source or not sizes:
             continue
 
-        length_s, span_s = window.end_s - window.start_s, max(sizes) - min(sizes)
+        length_s, span_s = window.seconds, max(sizes) - min(sizes)
         period_s = span_s / max(1, len(sizes) - 1)
         is_regular = length_s - span_s < 2.5 * period_s
         size = statistics.median(sizes.values())
