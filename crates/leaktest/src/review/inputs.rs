@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use otelconfig::judge::leak_test::Signal;
 use otelconfig::value;
 use proto::api::SampleFile;
@@ -21,6 +22,9 @@ const GENERATED: &str = include_str!("generated.json");
 
 /// Each is a receiver of one collector.
 const READINGS_MAX: usize = 200;
+
+/// Of each signal. Each takes a round trip through every collector that runs.
+const REQUESTS_MAX: usize = 200;
 
 /// It stays the same when an edit joins or drops other lines.
 const OFFSET: &str = "log.file.record_offset";
@@ -99,6 +103,8 @@ impl Samples {
                 return Err(format!("The samples have more than {RECORDS_MAX} records"));
             }
         }
+
+        samples.requests = batched(&samples.requests);
         Ok(samples)
     }
 
@@ -223,6 +229,22 @@ impl Readings {
     }
 }
 
+/// Joins neighbouring requests of a signal that has too many, as a `batch` processor would.
+fn batched(requests: &[(Signal, Value)]) -> Vec<(Signal, Value)> {
+    let of_signal = |signal: Signal| {
+        let own = Vec::from_iter(requests.iter().filter(|it| it.0 == signal));
+        let key = otlp::keys(signal)[0];
+        let joined = |chunk: &[&(Signal, Value)]| {
+            let resources = chunk.iter().flat_map(|it| otlp::items(&it.1[key]));
+            (signal, json!({key: resources.collect_vec()}))
+        };
+        own.chunks(own.len().div_ceil(REQUESTS_MAX).max(1))
+            .map(joined)
+            .collect_vec()
+    };
+    Signal::ALL.into_iter().flat_map(of_signal).collect()
+}
+
 /// The one that parses most fields, or the first of those.
 fn best<'a>(candidates: &'a [ReadBy], read: &[Vec<Value>]) -> Option<&'a ReadBy> {
     let fields =
@@ -335,4 +357,24 @@ fn as_one_batch(requests: &[Value]) -> Value {
 
     let part = |(resource, scopes): (&Value, Vec<&Value>)| json!({"resource": {"attributes": otlp::items(&resource["attributes"])}, "scopeLogs": scopes});
     json!({"resourceLogs": Vec::from_iter(by_resource.into_values().map(part))})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_requests_are_joined_and_keep_their_records() {
+        let line =
+            r#"{"resourceLogs": [{"scopeLogs": [{"logRecords": [{"severityText": "INFO"}]}]}]}"#;
+        for (lines, requests) in [(200, 200), (1_001, 167)] {
+            let file = SampleFile {
+                name: "logs.jsonl".to_owned(),
+                content: line.repeat(lines).into(),
+            };
+            let joined = Samples::parse(vec![file]).unwrap().requests;
+            let records: usize = joined.iter().map(|it| otlp::count(&it.1)).sum();
+            assert_eq!((joined.len(), records), (requests, lines));
+        }
+    }
 }
