@@ -277,7 +277,7 @@ async fn an_edit_that_no_sample_tries_is_not_called_unchanged() {
     ] {
         let found = changes(&scene, [old, new], &["--sample", &logs]);
         assert!(
-            found.len() == 1 && found[0].ends_with(expected),
+            found.last().is_some_and(|it| it.ends_with(expected)),
             "{new}: {found:#?}"
         );
     }

@@ -6,13 +6,14 @@ mod files;
 mod inputs;
 mod numbers;
 mod side;
+mod sources;
 
 use std::collections::BTreeSet;
 
 use futures::future::try_join;
 use itertools::Itertools;
 use otelconfig::judge::leak_test::Signal;
-use proto::api::{ReviewContentResponse, RoleConfigs, RoleContent, SampleFile};
+use proto::api::{RecordChange, ReviewContentResponse, RoleConfigs, RoleContent, SampleFile};
 
 use self::compare::Comparison;
 use self::delivery::Run;
@@ -81,6 +82,7 @@ impl Review {
             self.not_checked.push(why.to_owned());
         }
         ReviewContentResponse {
+            roles: self.roles.iter().filter_map(Role::without_run).collect(),
             not_checked: self.not_checked,
             ..ReviewContentResponse::default()
         }
@@ -95,20 +97,27 @@ impl Review {
 
         let mut response = ReviewContentResponse::default();
         let is_any_masked = self.roles.iter().any(|it| it.sides[1].has_overlays);
-        for (role, inputs) in self.roles.iter().zip(inputs).filter(|it| it.0.is_edited()) {
-            match in_time(role.compare(collector, &inputs, is_any_masked)).await {
+        for (role, inputs) in self.roles.iter().zip(inputs) {
+            if !role.is_edited() {
+                response.roles.extend(role.without_run());
+                continue;
+            }
+
+            let gaps = match in_time(role.compare(collector, &inputs, is_any_masked)).await {
                 Ok(content) => {
                     response.roles.push(content);
-                    self.not_checked
-                        .extend(role.gaps(&inputs).iter().map(|it| of_role(&role.name, it)));
+                    response.generated = self.samples.is_generated;
+                    role.gaps(&inputs)
                 }
-                Err(error) => self
-                    .not_checked
-                    .push(of_role(&role.name, &error.to_string())),
-            }
+                Err(error) => {
+                    response.roles.extend(role.without_run());
+                    vec![error.to_string()]
+                }
+            };
+            self.not_checked
+                .extend(gaps.iter().map(|it| of_role(&role.name, it)));
         }
 
-        response.generated = self.samples.is_generated && !response.roles.is_empty();
         response.not_checked = self.not_checked;
         response
     }
@@ -164,28 +173,36 @@ impl Role {
             changes = comparison.changes(&before, &after);
         }
 
+        changes.extend(old.sources.changes(&new.sources, &inputs.fed()));
+        Ok(self.content(comparison.totals.values().sum(), changes))
+    }
+
+    /// What its settings alone show, if anything.
+    fn without_run(&self) -> Option<RoleContent> {
+        let [old, new] = &self.sides;
+        let changes = old.sources.changes(&new.sources, &BTreeSet::new());
+        (!changes.is_empty()).then(|| self.content(0, changes))
+    }
+
+    fn content(&self, records: u64, mut changes: Vec<RecordChange>) -> RoleContent {
+        changes.sort_by_key(|it| it.kind);
         let more_changes = changes.split_off(changes.len().min(CHANGES_MAX)).len() as u64;
-        Ok(RoleContent {
+        RoleContent {
             role: self.name.clone(),
             row: self.row.clone(),
-            records: comparison.totals.values().sum(),
+            records,
             changes,
             more_changes,
-        })
+        }
     }
 
     /// The edited components that the run says nothing about.
     fn gaps(&self, inputs: &Inputs) -> Vec<String> {
         let [old, new] = &self.sides;
-        let fed = inputs
-            .requests
-            .iter()
-            .flatten()
-            .map(|it| (it.receiver.as_str(), it.signal));
         let unread = new.readers.iter().filter(|(id, own)| {
             !old.readers.values().contains(own) && !inputs.read_by.contains(*id)
         });
-        let untried = (new.rig.untried(&old.rig, &fed.collect()).into_iter())
+        let untried = (new.rig.untried(&old.rig, &inputs.fed()).into_iter())
             .chain(unread.map(|(id, _)| (id.as_str(), Signal::Logs)))
             .map(|(id, signal)| format!("{} from {id}", signal.name()))
             .unique()

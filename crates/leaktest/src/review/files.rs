@@ -10,6 +10,9 @@ use super::side::Side;
 /// Each is read, and the one that parses the lines best counts.
 const PLACES_MAX: usize = 4;
 
+/// Of the globs that one with `{a,b}` stands for.
+const CHOICES_MAX: usize = 64;
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Place {
     File(String),
@@ -79,7 +82,35 @@ impl Place {
 
 fn globs<'a>(settings: &'a Value, key: &str) -> impl Iterator<Item = String> + use<'a> {
     let listed = settings.list_at(&[key]).iter().filter_map(Value::as_str);
-    listed.map(|it| it.replace('\\', "/"))
+    listed.flat_map(|it| spelled_out(&it.replace('\\', "/")))
+}
+
+/// A receiver's glob in the forms that the `glob` crate reads: without `{a,b}`, and with `**` only as a whole segment.
+fn spelled_out(glob: &str) -> Vec<String> {
+    let pieces = glob.split_inclusive('}').map(|piece| {
+        match piece.strip_suffix('}').and_then(|it| it.rsplit_once('{')) {
+            Some((start, choices)) if choices.contains(',') => choices
+                .split(',')
+                .map(|it| format!("{start}{it}"))
+                .collect(),
+            _ => vec![piece.to_owned()],
+        }
+    });
+    let plain = |glob: String| {
+        let mut segments = glob.split('/').map(|it| {
+            if it == "**" {
+                it.to_owned()
+            } else {
+                it.replace("**", "*")
+            }
+        });
+        segments.join("/")
+    };
+    pieces
+        .multi_cartesian_product()
+        .take(CHOICES_MAX)
+        .map(|it| plain(it.concat()))
+        .collect()
 }
 
 fn matches(glob: &str, path: &str) -> bool {
@@ -121,6 +152,15 @@ fn instance(segment: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_glob_is_read_as_the_receiver_reads_it() {
+        let found = spelled_out("${env:LOGS}/**/{a,b}_**/*.log");
+        assert_eq!(
+            found,
+            ["${env:LOGS}/**/a_*/*.log", "${env:LOGS}/**/b_*/*.log"]
+        );
+    }
 
     #[test]
     fn a_sample_lies_where_the_glob_that_fits_its_name_looks() {

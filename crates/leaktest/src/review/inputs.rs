@@ -256,6 +256,12 @@ fn best<'a>(candidates: &'a [ReadBy], read: &[Vec<Value>]) -> Option<&'a ReadBy>
 }
 
 impl Inputs {
+    /// The receivers that get records on either side, with their signals.
+    pub fn fed(&self) -> BTreeSet<(&str, Signal)> {
+        let all = self.requests.iter().flatten();
+        all.map(|it| (it.receiver.as_str(), it.signal)).collect()
+    }
+
     fn add_log(
         &mut self,
         sample: usize,

@@ -9,6 +9,7 @@ use otelconfig::read::model::{Config, Kind, Trait, is_same_type, type_of};
 use otelconfig::value::Value;
 use proto::api;
 
+use super::sources::Sources;
 use crate::rig::{self, Rig};
 
 /// The receivers that make records of lines.
@@ -31,6 +32,7 @@ pub struct Side {
     pub readers: BTreeMap<String, Value>,
     /// The settings of the components that do not run, by names such as `processor k8sattributes`.
     pub bypassed: BTreeMap<String, Option<Value>>,
+    pub sources: Sources,
     pub has_overlays: bool,
 }
 
@@ -72,6 +74,7 @@ impl Side {
                 .map(reader)
                 .collect(),
             bypassed: rig.bypassed.iter().map(bypassed).collect(),
+            sources: Sources::of(&rig, config),
             has_overlays: files.keys().any(|it| overlay::is_file(it)),
             rig,
             receivers,

@@ -90,18 +90,39 @@ impl Rig {
         let ways = |(id, signal): (&str, Signal)| [before, self].map(|it| it.way(id, signal));
         let tried = Vec::from_iter(fed.iter().copied().map(ways));
 
-        let entries = &before.entries() | &self.entries();
-        let receivers = entries.into_iter().filter_map(|it| match it {
-            Entry::Converter(id) => Some(id),
-            Entry::Receivers => None,
-        });
         let is_untried = |source: &(&str, Signal)| {
             let own = ways(*source);
             own[0] != own[1] && !tried.contains(&own)
         };
-        receivers
-            .cartesian_product(Signal::ALL)
-            .filter(is_untried)
+        let all = BTreeSet::from_iter(before.sources().chain(self.sources()));
+        all.into_iter().filter(is_untried).collect()
+    }
+
+    /// Each receiver and each connector that makes new records, with every signal.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = (&str, Signal)> {
+        let ids = self.entries().into_iter().filter_map(|it| match it {
+            Entry::Converter(id) => Some(id),
+            Entry::Receivers => None,
+        });
+        ids.cartesian_product(Signal::ALL)
+    }
+
+    /// The IDs of the pipelines that feed a connector.
+    pub(crate) fn inputs_of(&self, connector: &str) -> BTreeSet<String> {
+        let feeding = self
+            .pipelines
+            .iter()
+            .filter(|it| it.exporters.converters.contains(connector));
+        feeding.map(|it| it.id.clone()).collect()
+    }
+
+    /// The exporters through which a source's records can leave the collector.
+    pub(crate) fn backends_of(&self, source: &str, signal: Signal) -> BTreeSet<String> {
+        let paths = self.paths(Entry::Converter(source), signal);
+        let reached = paths.iter().positions(|it| *it > 0);
+        reached
+            .flat_map(|at| self.backends(at))
+            .map(str::to_owned)
             .collect()
     }
 
