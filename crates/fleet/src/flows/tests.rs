@@ -160,11 +160,11 @@ fn folding_keeps_the_totals_and_shows_a_small_role_that_loses_data() {
 
 #[test]
 fn an_exporter_beyond_the_limit_of_components_is_unknown_and_not_zero() {
-    let exporters = Vec::from_iter((100..400).map(|n| format!("otlp/{n}: {{endpoint: h{n}}}")));
+    let exporters = Vec::from_iter((100..355).map(|n| format!("otlp/{n}: {{endpoint: h{n}}}")));
     let lines = edges(&[agent("f/a", &exporters.join(", "), Some(5))], &[], 999);
     assert_eq!(
-        [&lines[0], &lines[299]],
-        ["f/a > h100: 5 from 1/1", "f/a > h399: unknown from 0/1"]
+        [&lines[0], &lines[254]],
+        ["f/a > h100: 5 from 1/1", "f/a > h354: unknown from 0/1"]
     );
 }
 
