@@ -21,6 +21,8 @@ BATCH_RECORDS = 256
 RETRIED = (429, 502, 503, 504)
 RETRY_FOR_S = 60
 SAMPLE_RECORDS = 100
+# A receiver stores the attributes of each file that it knows, so an edit of those shows only in the next file.
+ROTATE_EVERY_S = 45
 
 
 def rates(mean: float, chance: random.Random) -> Iterator[float]:
@@ -62,9 +64,12 @@ class Sender:
     async def _produce(self, file: Path | None) -> None:
         # A fixed schedule keeps the rate when the machine is busy.
         due = time.monotonic() + self.chance.random()
-        for rate in rates(self.source.per_s * self.load, self.chance):
+        for second, rate in enumerate(rates(self.source.per_s * self.load, self.chance), 1):
             await asyncio.sleep(due - time.monotonic())
             due += 1
+            if file and self.source.form == "container" and second % ROTATE_EVERY_S == 0:
+                file.rename(f"{file}.{second}")
+                file.touch()
 
             kinds = self.source.kinds(poisson(rate, self.chance), self.chance)
             marked = [(kind, self.ledger.send(self.source, kind)) for kind in kinds]
