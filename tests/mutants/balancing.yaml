@@ -1,5 +1,5 @@
 # Agents that send traces to a gateway through `loadbalancing`. table.py describes the format.
-# `wrong_port` and `closed_protocol` must stop at the canary, and the others must complete.
+# `wrong_port` must wait at the canary, `closed_protocol` must ask there, and the others must complete.
 base:
   agent:
     receivers:

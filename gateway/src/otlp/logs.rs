@@ -108,6 +108,8 @@ struct Record<'a> {
     dropped: u64,
     own_signal: Option<u32>,
     names_endpoint: bool,
+    /// The wait before an exporter's next attempt.
+    names_interval: bool,
     records: u32,
 }
 
@@ -135,6 +137,9 @@ impl<'a> Record<'a> {
         if self.is_of_balanced_backend() && self.dropped > 0 {
             (self.rejected, self.signal) = (self.dropped, self.own_signal);
         }
+
+        // The Supervisor's config limits a record to five attributes. With the endpoint first, a retry's error is the sixth.
+        self.has_error |= self.is_of_balanced_backend() && self.names_interval;
         Ok(Record { records: 1, ..self })
     }
 
@@ -171,6 +176,7 @@ impl<'a> Record<'a> {
                 self.own_signal = (0..).zip(SIGNALS).find(|it| it.1 == name).map(|it| it.0);
             }
             (b"endpoint", _) => self.names_endpoint = true,
+            (b"interval", _) => self.names_interval = true,
             _ => {}
         }
         Ok(())
@@ -273,6 +279,37 @@ mod tests {
         let texts = [&failed.kind, &failed.message, &failed.detail];
         assert_eq!(texts, ["processor", "failed to execute statement", ""]);
         assert!(sample.errors.iter().all(|it| it.component != "debug"));
+    }
+
+    #[test]
+    fn a_load_balancers_retry_is_an_error_without_its_cause() {
+        let attribute = |key: &str| {
+            [
+                &[0x32, key.len() as u8 + 2, 0x0a, key.len() as u8],
+                key.as_bytes(),
+            ]
+            .concat()
+        };
+        let retry = [
+            vec![0x10, INFO as u8],
+            attribute("endpoint"),
+            attribute("interval"),
+        ]
+        .concat();
+
+        for (id, is_error) in [("loadbalancing/spans", true), ("prometheus", false)] {
+            let scope = Record {
+                kind: Some("exporter"),
+                id: id.as_bytes(),
+                ..Record::default()
+            };
+            let record = scope.read(&retry).unwrap();
+            assert_eq!(
+                (record.is_wanted(), !record.is_warning()),
+                (is_error, is_error),
+                "{id}"
+            );
+        }
     }
 
     #[test]
