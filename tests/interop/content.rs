@@ -258,28 +258,28 @@ async fn an_edit_that_no_sample_tries_is_not_called_unchanged() {
     let blanks =
         |condition: &str| format!("log_statements: ['set(log.body, \"\") where {condition}']");
 
-    for (old, new, expected) in [
+    let cases: [(&str, &str, &[&str]); 3] = [
         (
             "trace_statements: []",
             "trace_statements: ['set(span.name, \"x\")']",
-            "no sample has traces from otlp",
+            &["Role gateway: no sample has traces from otlp"],
         ),
         (
             "[otlp, filelog]",
             "[filelog]",
-            "no sample has logs from otlp",
+            &[
+                "drops all logs from otlp: ",
+                "Role agent: no sample has logs from otlp",
+            ],
         ),
         (
             "log_statements: []",
             &blanks("log.body == \"${env:STAGE}\""),
-            "no values for the references of processor transform/own",
+            &["Role gateway: a sample has no values for the references of processor transform/own"],
         ),
-    ] {
-        let found = changes(&scene, [old, new], &["--sample", &logs]);
-        assert!(
-            found.last().is_some_and(|it| it.ends_with(expected)),
-            "{new}: {found:#?}"
-        );
+    ];
+    for (old, new, expected) in cases {
+        assert_eq!(changes(&scene, [old, new], &["--sample", &logs]), expected);
     }
 }
 
