@@ -108,7 +108,7 @@ struct Record<'a> {
     dropped: u64,
     own_signal: Option<u32>,
     names_endpoint: bool,
-    /// The wait before an exporter's next attempt.
+    /// Whether it gives the wait before an exporter's next attempt, as only a retry does.
     names_interval: bool,
     records: u32,
 }

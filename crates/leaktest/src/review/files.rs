@@ -10,7 +10,7 @@ use super::side::Side;
 /// Each is read, and the one that parses the lines best counts.
 const PLACES_MAX: usize = 4;
 
-/// Of the globs that one with `{a,b}` stands for.
+/// The most globs that one with `{a,b}` expands to.
 const CHOICES_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

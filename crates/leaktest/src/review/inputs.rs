@@ -23,7 +23,7 @@ const GENERATED: &str = include_str!("generated.json");
 /// Each is a receiver of one collector.
 const READINGS_MAX: usize = 200;
 
-/// Of each signal. Each takes a round trip through every collector that runs.
+/// The most requests for one signal. Each takes a round trip through every collector that runs.
 const REQUESTS_MAX: usize = 200;
 
 /// It stays the same when an edit joins or drops other lines.

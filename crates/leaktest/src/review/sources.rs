@@ -10,7 +10,7 @@ use proto::api::{RecordChange, RecordChangeKind as Change};
 
 use crate::rig::Rig;
 
-/// Of `host_metrics` and `span_metrics`. Other types have other defaults.
+/// The default of `host_metrics` and `span_metrics`. Other types have other defaults.
 const INTERVAL_DEFAULT: Duration = Duration::from_secs(60);
 const NAMESPACE_DEFAULT: &str = "traces.span.metrics";
 
@@ -146,7 +146,7 @@ impl Source {
         found
     }
 
-    /// Between two scrapes or flushes. `None` if it has none, or an unknown one.
+    /// The time between two scrapes or flushes. `None` if it has none, or an unknown one.
     fn interval(&self, id: &str) -> Option<Duration> {
         let keys = ["collection_interval", "metrics_flush_interval"];
         match keys.iter().find_map(|key| self.settings.at(&[key])) {
