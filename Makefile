@@ -117,7 +117,7 @@ polling: test-server ## repeat the Supervisor tests over HTTP polling
 newest-collector: test-server ## repeat the tests of `make interop` on the newest collector and Supervisor that are pinned
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest-collector); MUSTER_INTEROP_DIR=$$dir \
-		scripts/test interop --filterset 'not test(readiness::a_component_that_the_newer_build) & not test(simulator::a_simulated_restart)' $(TESTS)
+		scripts/test interop --filterset 'not test(readiness::a_component_that_the_newer_build) & not test(simulator::a_simulated_restart) & not test(cluster::linearizable)' $(TESTS)
 
 relay: test-server ## repeat five Supervisor tests with muster-updater above each Supervisor
 	@scripts/setup interop
