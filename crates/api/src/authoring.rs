@@ -18,7 +18,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::families::{DIFF_TIME, problems, revision_diff};
 use crate::operations::status;
-use crate::{Api, Reply, heavy, long_errors, recipes, secrets, selector};
+use crate::{Api, Reply, heavy, long_errors, recipes, redaction, selector};
 
 /// Of one type of component.
 const SETTINGS_MAX: usize = 200;
@@ -216,7 +216,11 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
             from: 0,
             to: result.revision,
         };
-        revision_diff(&rehearsal.documents, &request, crate::secrets::Hidden::All)
+        revision_diff(
+            &rehearsal.documents,
+            &request,
+            crate::redaction::Hidden::All,
+        )
     });
     // A family that changes without a new revision has a new owner.
     let text = match change == "changed" || !is_family && change != "unchanged" {
@@ -247,7 +251,7 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
 
 fn manifest_diff(manifests: [Option<manifest::Manifest>; 2]) -> String {
     let text = |mut manifest| {
-        secrets::hide_in_manifest(&mut manifest);
+        redaction::hide_in_manifest(&mut manifest);
         manifest::inline(&manifest)
     };
     let [old, new] = manifests.map(|it| it.map(text).unwrap_or_default());

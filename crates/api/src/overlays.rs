@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 use crate::families::reply;
 use crate::families::{summaries, with_caveats};
 use crate::operations::status;
-use crate::{Api, Reply, heavy, secrets, teams};
+use crate::{Api, Reply, heavy, redaction, teams};
 
 /// The families that the latest version selects, or that have any version. A team's role sees only its own.
 fn adoptions(
@@ -85,7 +85,7 @@ fn to_render(documents: &Documents, hides_secrets: bool) -> render::Overlays {
     let secret = stable
         .iter()
         .filter(|(_, it)| {
-            hides_secrets && it.sensitive.is_none() && secrets::has_secrets(&it.config)
+            hides_secrets && it.sensitive.is_none() && redaction::has_secrets(&it.config)
         })
         .map(|(_, it)| it.name.clone())
         .collect();

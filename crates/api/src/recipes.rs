@@ -16,7 +16,7 @@ use primitives::wording::plural;
 use proto::api;
 use tonic::{Code, Status};
 
-use crate::{Actor, Api, details, secrets, usage};
+use crate::{Actor, Api, details, redaction, usage};
 use base::Base;
 
 pub(crate) fn list() -> api::ListRecipesResponse {
@@ -196,7 +196,7 @@ fn composed(
             ..Default::default()
         };
         if !reads_overlays && otelconfig::add::overlay::is_file(&file.name) {
-            secrets::hide_in_file(&mut file);
+            redaction::hide_in_file(&mut file);
         }
         files.push(file);
     }

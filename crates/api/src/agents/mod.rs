@@ -29,7 +29,7 @@ use tonic::{Request, Response, Status};
 use super::errors::no_agent;
 use super::operations::status;
 use super::watch::Watch;
-use super::{Api, check_text_length, heavy, secrets, teams};
+use super::{Api, check_text_length, heavy, redaction, teams};
 use crate::Reply;
 
 const HISTORY_PAGE_DEFAULT: usize = 100;
@@ -42,7 +42,7 @@ impl AgentService for Api {
     ) -> Reply<api::ListAgentsResponse> {
         let mut page = self.scan_fleet(&request, Api::page).await?.into_inner();
         if Api::hides_secrets(&request) {
-            page = secrets::redacted(page, secrets::hide_in_list).await?;
+            page = redaction::redacted(page, redaction::hide_in_list).await?;
         }
         Ok(Response::new(page))
     }
@@ -88,7 +88,7 @@ impl AgentService for Api {
     ) -> Reply<api::GroupAgentsResponse> {
         let mut groups = self.sum_fleet(&request, Api::groups).await?.into_inner();
         if Api::hides_secrets(&request) {
-            groups = secrets::redacted(groups, secrets::hide_in_groups).await?;
+            groups = redaction::redacted(groups, redaction::hide_in_groups).await?;
         }
         Ok(Response::new(groups))
     }
@@ -117,10 +117,10 @@ impl AgentService for Api {
         });
         if hides_secrets || is_foreign {
             let documents = self.node.control.read().clone();
-            let hide = move |detail: &mut _| secrets::hide_in_agent(detail, &documents);
-            detail = secrets::redacted(detail, hide).await?;
+            let hide = move |detail: &mut _| redaction::hide_in_agent(detail, &documents);
+            detail = redaction::redacted(detail, hide).await?;
         } else if caller.grants.fleet_role(Act::ReadSecrets).is_none() {
-            detail = secrets::redacted(detail, secrets::hide_in_overlays).await?;
+            detail = redaction::redacted(detail, redaction::hide_in_overlays).await?;
         }
         Ok(Response::new(detail))
     }

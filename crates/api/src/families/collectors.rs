@@ -20,7 +20,7 @@ use proto::api::FindingKind;
 use state::control::config_map;
 use state::control::variables::{self, Rendering, renderings};
 
-use crate::{Api, heavy, secrets};
+use crate::{Api, heavy, redaction};
 
 /// Refusals that quote the collector's output, which can be long.
 const QUOTED_MAX: usize = 5;
@@ -59,7 +59,7 @@ impl Api {
     pub(super) async fn lint(&self, families: Vec<FamilySpec>, permit: &heavy::Permit) -> Findings {
         let secrets = families
             .iter()
-            .map(|it| (it.name.clone(), secrets::warnings(it)));
+            .map(|it| (it.name.clone(), redaction::warnings(it)));
         let mut findings = heavy::run(|| secrets.collect());
         let versions = self.versions_for(&families).await;
         let trials = heavy::run(|| self.trials(&families, &versions, &mut findings));

@@ -28,7 +28,7 @@ type Bodies = [store::Role; 2];
 pub(crate) fn revision_diff(
     documents: &Documents,
     request: &api::DiffRevisionsRequest,
-    hidden: crate::secrets::Hidden,
+    hidden: crate::redaction::Hidden,
 ) -> Result<api::DiffRevisionsResponse, NotFound> {
     let name = &request.family;
     let family = lookup::family(documents, name)?;
@@ -42,7 +42,7 @@ pub(crate) fn revision_diff(
     let before = (from != 0).then(|| lookup::revision(documents, name, from));
     let before = before.transpose()?;
     let (mut old, mut new) = (before.map(roles_of).unwrap_or_default(), roles_of(after));
-    crate::secrets::hide_in_roles(old.values_mut().chain(new.values_mut()).flatten(), hidden);
+    crate::redaction::hide_in_roles(old.values_mut().chain(new.values_mut()).flatten(), hidden);
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let time = DIFF_TIME / u32::try_from(names.len().max(1)).unwrap_or(u32::MAX);
     let roles: Vec<RoleDiff> = names

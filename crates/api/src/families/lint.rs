@@ -6,7 +6,7 @@ use control::revisions::leak_tests::Distributions;
 use fleet::governance::actor::{Act, Role};
 use manifest::FamilySpec;
 
-use crate::{Api, heavy, secrets};
+use crate::{Api, heavy, redaction};
 
 impl Api {
     /// As [`Api::lint`]. A collector runs its factories on the sender's config, so a viewer starts none.
@@ -29,7 +29,7 @@ impl Api {
             }
         };
         let of_family = |family: &FamilySpec| {
-            let mut findings = secrets::warnings(family);
+            let mut findings = redaction::warnings(family);
             findings.push(note(why));
             (family.name.clone(), findings)
         };

@@ -11,7 +11,7 @@ use proto::{api, store};
 use tonic::Status;
 
 use crate::operations::status;
-use crate::{secrets, selector};
+use crate::{redaction, selector};
 
 /// In one response.
 const PROBLEMS_MAX: usize = 1000;
@@ -66,7 +66,7 @@ pub(super) fn export(
             return Err(Status::invalid_argument(message));
         }
     };
-    response.redacted = hides_secrets && secrets::hide_in_manifest(&mut manifest);
+    response.redacted = hides_secrets && redaction::hide_in_manifest(&mut manifest);
     response.yaml = inline(&manifest);
     Ok(response)
 }

@@ -21,7 +21,7 @@ use proto::api::family_service_server::FamilyService;
 use tonic::{Code, Request, Response, Status};
 
 use crate::operations::{Operator, status};
-use crate::{Api, Reply, heavy, long_errors, secrets};
+use crate::{Api, Reply, heavy, long_errors, redaction};
 pub(super) use diff::{DIFF_TIME, revision_diff};
 pub(super) use manifests::problems;
 pub(super) use show::{approval, summaries, summary, with_caveats};
@@ -180,14 +180,14 @@ impl FamilyService for Api {
         if Api::hides_secrets(&request) {
             let (name, number) = (name.clone(), revision.number);
             let hide = move |detail: &mut _| {
-                secrets::hide_in_family(
+                redaction::hide_in_family(
                     detail,
                     &partition::control::masks::of_family(&documents, &name, number),
                 );
             };
-            detail = secrets::redacted(detail, hide).await?;
-        } else if Api::hidden(&request) == secrets::Hidden::Overlays {
-            detail = secrets::redacted(detail, secrets::hide_overlays_in_family).await?;
+            detail = redaction::redacted(detail, hide).await?;
+        } else if Api::hidden(&request) == redaction::Hidden::Overlays {
+            detail = redaction::redacted(detail, redaction::hide_overlays_in_family).await?;
         }
         Ok(Response::new(detail))
     }

@@ -100,6 +100,6 @@ fn the_first_revision_after_a_deletion_is_compared_with_nothing() {
         ..Default::default()
     };
     let diff =
-        diff::revision_diff(&documents(), &request, crate::secrets::Hidden::Nothing).unwrap();
+        diff::revision_diff(&documents(), &request, crate::redaction::Hidden::Nothing).unwrap();
     assert_eq!((diff.from, diff.to), (0, 2));
 }

@@ -16,7 +16,7 @@ use state::control::variables::render;
 use tonic::Status;
 
 use crate::operations::status;
-use crate::{Api, heavy, secrets};
+use crate::{Api, heavy, redaction};
 
 const RUN_IT_HERE: &str = "pass --otelcol BINARY to run it on your own collector";
 
@@ -116,7 +116,7 @@ fn configs(
     let composed = |spec: &FamilySpec| {
         let (mut spec, _) =
             compose_spec(documents, spec).map_err(|it| Status::invalid_argument(it.to_string()))?;
-        secrets::hide_in_spec(&mut spec);
+        redaction::hide_in_spec(&mut spec);
         Ok::<_, Status>(spec)
     };
     let sides = [composed(&spec_of(&head.value, stable))?, composed(edited)?];
