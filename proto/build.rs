@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 28] = [
+const FILES: [&str; 29] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -32,6 +32,7 @@ const FILES: [&str; 28] = [
     "muster/v1/notifications.proto",
     "muster/v1/leaks.proto",
     "muster/v1/overlays.proto",
+    "muster/v1/secrets.proto",
     "muster/v1/authoring.proto",
     "muster/v1/upgrades.proto",
 ];

@@ -1,5 +1,6 @@
 import type { ConfigSearch, ListAgentsRequest } from './gen/muster/v1/agents_pb'
 import { overlayName } from './model/overlay'
+import { secretName } from './model/secret'
 
 export const CONFIG_FILTERS = ['has', 'lacks', 'pipeline', 'sendsTo', 'unknown'] satisfies (keyof ConfigSearch)[]
 
@@ -27,15 +28,18 @@ function withParams(path: string, params: Params = {}): string {
 const segment = encodeURIComponent
 
 const overlay = (name: string, version?: bigint) => withParams(`/overlays/${segment(name)}`, { version })
+const secret = (name: string) => `/secrets/${segment(name)}`
 const editOverlay = (name: string) => `${overlay(name)}/edit`
 
-// `_new` cannot be the name of an object. Like the API, `family` and `editFamily` accept `overlay/NAME`.
+// `_new` cannot be the name of an object. Like the API, `family` and `editFamily` accept `overlay/NAME`, and `family` `secret/NAME`.
 export const paths = {
   agents: (params?: AgentFilter & { view?: string; by?: string }) => withParams('/agents', params),
   agent: (uid: string) => `/agents/${segment(uid)}`,
   agentUsage: (uid: string) => `/agents/${segment(uid)}?tab=usage`,
   usage: (params?: { view?: 'outliers'; family?: string }) => withParams('/usage', params),
   family(this: void, name: string, params?: { revision?: bigint; from?: bigint; tab?: string; canary?: string }) {
+    const stored = secretName(name)
+    if (stored) return secret(stored)
     const named = overlayName(name)
     return named ? overlay(named, params?.revision) : withParams(`/families/${segment(name)}`, params)
   },
@@ -49,6 +53,7 @@ export const paths = {
   overlay,
   newOverlay: (params?: Pick<AgentFilter, 'lacks' | 'pipeline'>) => withParams('/overlays/_new', params),
   editOverlay,
+  secret,
   compliance: (params?: { rule?: string }) => withParams('/compliance', params),
   newPolicy: () => '/compliance/policies/_new',
   editPolicy: (name: string) => `/compliance/policies/${segment(name)}/edit`,

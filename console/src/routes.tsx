@@ -50,6 +50,8 @@ export const router = createBrowserRouter([
           editor('/overlays/_new', 'overlay'),
           page('/overlays/:name', () => import('./pages/overlays/OverlayPage')),
           editor('/overlays/:name/edit', 'overlay'),
+          page('/secrets', () => import('./pages/secrets/SecretsPage')),
+          page('/secrets/:name', () => import('./pages/secrets/SecretPage')),
           page('/compliance', () => import('./pages/compliance/CompliancePage')),
           editor('/compliance/policies/_new', 'policy'),
           editor('/compliance/policies/:name/edit', 'policy'),

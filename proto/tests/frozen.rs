@@ -158,6 +158,7 @@ fn audit_entries_are_frozen() {
 
 fn delivery() -> store::Delivery {
     store::Delivery {
+        awaits_restart: false,
         hash: vec![3; 32],
         state: store::DeliveryState::RolledBackByAgent.into(),
         family: text("edge"),
@@ -558,6 +559,7 @@ fn settings() -> store::FamilySettings {
 #[test]
 fn families_are_frozen() {
     let family = store::Family {
+        secret_scope: None,
         name: text("edge"),
         owner: text("team"),
         precedence: -10,
@@ -726,6 +728,7 @@ fn rollouts_are_frozen() {
         lost: vec![],
     };
     let rollout = store::Rollout {
+        restart: None,
         beside: String::new(),
         updates_target: false,
         replaced: vec![],
@@ -1074,6 +1077,7 @@ fn freezes_pins_budgets_and_sources_are_frozen() {
     };
     frozen("freeze", &freeze);
     let pin = store::Pin {
+        earlier_forms: vec![],
         name: text("old-kernel"),
         family: text("edge"),
         uid: vec![1; 16],

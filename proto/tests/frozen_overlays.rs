@@ -20,6 +20,7 @@ fn versions_and_compositions_are_frozen() {
     let revision = store::Revision {
         tests: leak_tests(),
         composition: Some(store::Composition {
+            secrets: vec![],
             authored_hash: vec![1],
             original: 2,
             overlays: vec![store::OverlayUse {
@@ -29,6 +30,7 @@ fn versions_and_compositions_are_frozen() {
             }],
         }),
         overlay: Some(store::OverlaySpec {
+            secret_id: String::new(),
             tolerance_ppm: 0,
             may_drop: [].into(),
             families: texts("e"),

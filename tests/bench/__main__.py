@@ -51,7 +51,7 @@ OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, consoles.consoles),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.quarter, evidence.evidence_flood),
-    *(balance.balance, defaults.defaults, updater.updater),
+    *(balance.balance, defaults.defaults, updater.updater, growth.rotation),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import secrets
 import shutil
 import time
 from collections.abc import Iterator
@@ -28,7 +29,7 @@ class Cost:
     cpu_s: float = 0
 
 
-def family(number: int, edition: int) -> str:
+def family(number: int, edition: int, headers: str = "") -> str:
     """Each role has a processor of its own, so no two generated files are equal."""
 
     def role(name: str) -> dict[str, str]:
@@ -39,7 +40,7 @@ receivers: {{otlp: {{protocols: {{grpc: {{endpoint: "${{env:MY_POD_IP}}:4317"}}}
 processors:
   memory_limiter: {{check_interval: 1s, limit_mib: {400 + edition}}}
   resource/{name}-{number}: {{attributes: [{{key: team, value: team-{number}, action: upsert}}]}}
-exporters: {{otlp: {{endpoint: "team-{number}.example.com:4317"}}}}
+exporters: {{otlp: {{endpoint: "team-{number}.example.com:4317"{headers}}}}}
 service: {{pipelines: {{logs: {pipeline}, metrics: {pipeline}, traces: {pipeline}}}}}
 """
         return {"name": name, "selector": f"role = {name}-{number}", "config": config}
@@ -67,20 +68,31 @@ def wait_until_ended(server: servers.Muster, every_s: float = 2) -> None:
 
 def roll_out_overlay(server: servers.Muster, manifest: str, every_s: float = 5) -> None:
     server.apply(manifest)
-    preview = server.json("preview", manifests.STOCK_NAME, "--plan=all")
+    roll_out(server, manifests.STOCK_NAME, every_s)
+
+
+def roll_out(server: servers.Muster, name: str, every_s: float) -> None:
+    preview = server.json("preview", name, "--plan=all")
     server.cli("rollout", "start", f"--preview={preview['id']}")
     wait_until_ended(server, every_s)
 
 
+def set_secret(server: servers.Muster) -> None:
+    server.call("SecretService/SetSecret", name="vendor", value=secrets.token_hex(), hosts=["*.example.com"])
+
+
 @contextlib.contextmanager
-def fleet(programs: Programs, families: int) -> Iterator[servers.Muster]:
+def fleet(programs: Programs, families: int, has_secret: bool = False) -> Iterator[servers.Muster]:
     """Stable families, with one agent for each role."""
     roles = ",".join(f"{role}-{number}=1" for number in range(families) for role in ROLES)
     options = ("--transport=ws", f"--interval={INTERVAL}", f"--ramp={1 + families // 200}s", "--apply-timeout=1s")
     with servers.serve(programs, INTERVAL) as server, load.agents(server, f"--roles={roles}", *options):
         wait_for("the agents", lambda: server.agents() == families * len(ROLES))
+        headers = ', headers: {x-key: "${secret:vendor}"}' if has_secret else ""
+        if has_secret:
+            set_secret(server)
         for first in range(0, families, 300):
-            server.apply(PLAN + "".join(family(it, 0) for it in range(first, min(first + 300, families))))
+            server.apply(PLAN + "".join(family(it, 0, headers) for it in range(first, min(first + 300, families))))
         roll_out_families(server, families)
         yield server
 
@@ -160,6 +172,21 @@ def growth(programs: Programs) -> Iterator[Figure]:
             server.apply("".join(family(it, 1) for it in range(MANY * 3 // 10)))
         yield Figure(f"one apply of {MANY * 3 // 10} families, seconds", [apply.seconds])
     yield from aged(programs, young)
+
+
+def rotation(programs: Programs) -> Iterator[Figure]:
+    """Replacing a key in 1,000 families of three roles, against masking them"""
+    with fleet(programs, MANY, has_secret=True) as server:
+        with measured(server) as rotated:
+            set_secret(server)
+            roll_out(server, "secret/vendor", every_s=1)
+        yield never("agents without the new key", [server.json("secrets", "get", "vendor")["behind_total"]])
+        with measured(server) as masked:
+            roll_out_overlay(server, manifests.STOCK_OVERLAY, every_s=1)
+
+    for unit, name in (("seconds", "seconds"), ("cpu_s", "seconds of CPU")):
+        yield Figure(f"rotation, {name}", [getattr(rotated, unit)])
+        yield Figure("that against masking", [getattr(rotated, unit) / getattr(masked, unit)], at_most=1)
 
 
 def certified(server: servers.Muster) -> int:

@@ -47,6 +47,7 @@ mod paired;
 mod recipes;
 mod restarts;
 mod schedules;
+mod secrets;
 mod seeds;
 mod starts;
 mod upgrades;

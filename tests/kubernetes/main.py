@@ -21,6 +21,7 @@ import test_compose
 import test_connect
 import test_defaults
 import test_images
+import test_keys
 import test_muster
 import test_rendering
 import test_routes
@@ -44,7 +45,7 @@ SUITES = {
         test_rendering,
     ),
     "outages": (test_state, test_connect),
-    "defaults": (test_defaults, test_verdict),
+    "defaults": (test_defaults, test_verdict, test_keys),
 }
 # The exit code if the suite has no test of the given names.
 NO_MATCH = 3

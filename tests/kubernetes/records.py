@@ -33,6 +33,9 @@ class Backend:
         self.arrived: defaultdict[str, Counter[int]] = defaultdict(Counter)
         self.unmasked: defaultdict[str, set[int]] = defaultdict(set)
         self.seen: set[tuple[str, str]] = set()
+        # The values of the header x-key that are refused, and the time at which each value was last seen.
+        self.revoked: set[str] = set()
+        self.keys: dict[str, float] = {}
         self._words = words
         self._is_down = False
         self._delay = 0
@@ -44,7 +47,7 @@ class Backend:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 if self.headers["Content-Encoding"] == "gzip":
                     body = gzip.decompress(body)
-                self.send_response(backend._take(self.path, body))
+                self.send_response(backend._take(self.path, self.headers.get("x-key", ""), body))
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
@@ -55,7 +58,10 @@ class Backend:
         self.endpoint = f"http://{HOST}:{server.server_port}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
-    def _take(self, path: str, body: bytes) -> int:
+    def _take(self, path: str, key: str, body: bytes) -> int:
+        self.keys[key] = time.monotonic()
+        if key in self.revoked:
+            return 401
         if self._is_down:
             return 503
         time.sleep(self._delay)

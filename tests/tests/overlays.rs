@@ -10,6 +10,7 @@ mod keeping;
 mod leaks;
 mod policies;
 mod restart_risks;
+mod secrets;
 mod staging;
 mod teams;
 

@@ -38,7 +38,7 @@ impl Tokens {
         let hash = secret_hash(bearer);
         let documents = self.node.control.read();
         // The hash of a secret is no secret to the one who knows the secret; comparing it leaks nothing of another.
-        documents.secrets.find(&hash, now_ms()).cloned()
+        documents.token_index.find(&hash, now_ms()).cloned()
     }
 }
 

@@ -12,6 +12,7 @@ import { NotificationService } from '../gen/muster/v1/notifications_pb'
 import { OverlayService } from '../gen/muster/v1/overlays_pb'
 import { ProofService, type CertificateFormat } from '../gen/muster/v1/proof_pb'
 import { RolloutService } from '../gen/muster/v1/rollouts_pb'
+import { SecretService } from '../gen/muster/v1/secrets_pb'
 import { UpgradeService } from '../gen/muster/v1/upgrades_pb'
 import { UsageService } from '../gen/muster/v1/usage_pb'
 import { session } from './session'
@@ -43,6 +44,7 @@ export const rpc = {
   ...OverlayService.method,
   ...ProofService.method,
   ...RolloutService.method,
+  ...SecretService.method,
   ...UpgradeService.method,
   ...UsageService.method,
 }

@@ -1,11 +1,12 @@
 import { call, rpc } from '../api/client'
+import { POLL, useApi } from '../api/query'
 import type { ChangedAgents } from '../gen/muster/v1/agents_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { plural } from '../model/format'
 import { parseLabels, splitList } from '../model/labels'
 import { Action, type ActionProps } from '../ui/Action'
 import { ActionMenu } from '../ui/ActionMenu'
-import { Select, TextArea, TextField } from '../ui/fields'
+import { Checkbox, Select, TextArea, TextField } from '../ui/fields'
 import { toast } from '../ui/toast'
 import { Backlogs } from './Backlogs'
 
@@ -54,6 +55,16 @@ export function AgentActions({ prominent, ...props }: Props) {
   )
 }
 
+function RestartFields() {
+  const plans = useApi(rpc.listPlans, {}, { poll: POLL.never }).data?.plans ?? []
+  return (
+    <>
+      <Select label="Plan" name="plan" options={[...new Set(['default', ...plans.map(({ name }) => name)])]} />
+      <Checkbox label="Restart all at once, without waves or gates" name="now" />
+    </>
+  )
+}
+
 const actions = ({ target, subject, onForgotten }: Props): ActionProps[] => [
   {
     label: 'Label',
@@ -80,11 +91,20 @@ const actions = ({ target, subject, onForgotten }: Props): ActionProps[] => [
   {
     label: 'Restart',
     title: `Restart ${subject}`,
-    description: 'Each Supervisor restarts its collector once. Restarts do not go in waves.',
+    description:
+      "Each family's agents restart in the waves of a rollout. A single agent restarts at once, and so do unhealthy ones.",
     permission: Permission.MANAGE_AGENTS,
-    run: async ({ idempotencyKey }) =>
-      report('Requested a restart of', await call(rpc.restartAgents, { ...target, idempotencyKey })),
-    children: <Backlogs of={target} />,
+    run: async ({ value, idempotencyKey }) =>
+      report(
+        'Requested a restart of',
+        await call(rpc.restartAgents, { ...target, plan: value('plan'), now: value('now') !== '', idempotencyKey }),
+      ),
+    children: (
+      <>
+        {('selector' in target || target.uids.length > 1) && <RestartFields />}
+        <Backlogs of={target} />
+      </>
+    ),
   },
   {
     label: 'Retry',

@@ -19,7 +19,7 @@ interface Props {
 function describe({ note, original, overlays }: RevisionSummary): string {
   if (original === 0n) return note
   const names = overlays.map((overlay) => `${overlay.name} ${revision(overlay.version)}`)
-  return `${revision(original)} with ${names.join(', ') || 'no overlay'}`
+  return names.length > 0 ? `${revision(original)} with ${names.join(', ')}` : `from ${revision(original)}`
 }
 
 /** The revisions of a family or an overlay. */

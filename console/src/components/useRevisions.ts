@@ -1,9 +1,19 @@
+import { create } from '@bufbuild/protobuf'
 import { call, rpc } from '../api/client'
 import { namedQuery, POLL, usePolled } from '../api/query'
+import { RevisionSummarySchema } from '../gen/muster/v1/families_pb'
 import { overlayName } from '../model/overlay'
+import { secretName } from '../model/secret'
 
-/** The revisions of a family or of `overlay/NAME`, newest first. */
+/** The revisions of a family, `overlay/NAME` or `secret/NAME`, newest first. */
 export async function loadRevisions(family: string, signal?: AbortSignal) {
+  if (secretName(family)) {
+    const { secret, versions } = await call(rpc.getSecret, { name: family }, signal)
+    const revisions = versions.map(({ number, hash, author, note, createdMs }) =>
+      create(RevisionSummarySchema, { number, hash, author, note, createdMs }),
+    )
+    return { stable: secret?.current ?? 0n, latest: secret?.latest ?? 0n, revisions }
+  }
   const name = overlayName(family)
   if (name) {
     const { overlay, versions } = await call(rpc.getOverlay, { name }, signal)

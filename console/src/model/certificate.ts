@@ -2,6 +2,7 @@ import type { Caveat, CertificateAgent, CertificateSummary } from '../gen/muster
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { count, plural, revision as revisionLabel } from './format'
 import { overlayName } from './overlay'
+import { secretName } from './secret'
 import { bucketLabel, buckets, bucketTone } from './rollout'
 import type { Status } from './status'
 
@@ -60,7 +61,7 @@ export const namedTotal = (summary: CertificateSummary) =>
 
 /** Explains where a rollout's own counts differ from those of its certificate. */
 export function discrepancies(rollout: Rollout, summary: CertificateSummary): string[] {
-  if (overlayName(rollout.family)) return []
+  if (overlayName(rollout.family) ?? secretName(rollout.family)) return []
   const notes = []
   if (rollout.absent > summary.absent) {
     notes.push(

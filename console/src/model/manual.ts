@@ -10,6 +10,7 @@ export const GUIDES = new Map(
     connect: 'guides/adoption',
     families: 'guides/families',
     overlays: 'guides/overlays',
+    secrets: 'guides/secrets',
     leaks: 'guides/sensitive-data',
     compliance: 'guides/overlays',
     previews: 'guides/rollouts',

@@ -1,6 +1,7 @@
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { paths } from '../paths'
+import { overlayName } from './overlay'
 import { rolloutTitle, verbBlocker, verbLabel, verbsOf } from './rollout'
 import { rolloutStatus } from './status'
 
@@ -39,7 +40,7 @@ export function rolloutEntries(rollout: Rollout): PaletteEntry[] {
       to,
       command,
       permission: Permission.MOVE_ROLLOUT,
-      wholeFleet: rollout.overlay !== undefined,
+      wholeFleet: overlayName(rollout.family) !== undefined,
     })),
   ]
 }

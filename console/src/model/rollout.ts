@@ -65,8 +65,10 @@ export function unrecovered({ rolloutState, roles }: Rollout): bigint {
 export const bucketTone = (bucket: string): Tone | undefined =>
   Object.values(BUCKETS).find(([name]) => name === bucket)?.[1]
 
-export const rolloutTitle = ({ family, from, to, back, overlay }: Rollout) =>
-  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}${overlay?.removal ? ' (removal)' : back ? ' (undo)' : ''}`
+export const rolloutTitle = ({ family, from, to, back, overlay, restart }: Rollout) =>
+  restart
+    ? `${family} restart`
+    : `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}${overlay?.removal ? ' (removal)' : back ? ' (undo)' : ''}`
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 

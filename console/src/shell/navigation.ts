@@ -61,6 +61,7 @@ const MENU: { label: string; Icon: LucideIcon; pages: Tab[] }[] = [
     pages: [
       { label: 'Families', to: '/families' },
       { label: 'Overlays', to: '/overlays' },
+      { label: 'Secrets', to: '/secrets' },
     ],
   },
   { label: 'Audit', Icon: ScrollText, pages: [{ label: 'Audit', to: '/audit', wholeFleet: true }] },

@@ -52,6 +52,8 @@ pub fn reader(method: &str) -> Option<Reader> {
         "ValidateRevision" => reads!(ValidateRevisionRequest, family),
         "DeletePlan" => reads!(DeletePlanRequest, name),
         "DeleteOverlay" => reads!(DeleteOverlayRequest, name),
+        "SetSecret" => reads!(SetSecretRequest, name),
+        "RetireSecret" => reads!(RetireSecretRequest, name),
         "DeletePolicy" => reads!(DeletePolicyRequest, name),
         "SkipFamilies" => reads!(SkipFamiliesRequest, id),
         "ExplainIncident" => reads!(ExplainIncidentRequest, id),

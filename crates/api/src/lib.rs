@@ -37,6 +37,7 @@ mod proof;
 mod recipes;
 mod redaction;
 mod rollouts;
+mod secrets;
 mod shared_reads;
 mod status;
 pub mod teams;
@@ -65,6 +66,7 @@ use proto::api::notification_service_server::NotificationServiceServer;
 use proto::api::overlay_service_server::OverlayServiceServer;
 use proto::api::proof_service_server::ProofServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
+use proto::api::secret_service_server::SecretServiceServer;
 use proto::api::upgrade_service_server::UpgradeServiceServer;
 use proto::api::usage_service_server::UsageServiceServer;
 use proto::store;
@@ -82,7 +84,7 @@ pub struct Api {
 }
 
 /// Full names of the services, for health checks.
-pub const SERVICES: [&str; 13] = [
+pub const SERVICES: [&str; 14] = [
     "muster.v1.AgentService",
     "muster.v1.FamilyService",
     "muster.v1.RolloutService",
@@ -94,6 +96,7 @@ pub const SERVICES: [&str; 13] = [
     "muster.v1.ProofService",
     "muster.v1.NotificationService",
     "muster.v1.OverlayService",
+    "muster.v1.SecretService",
     "muster.v1.AuthoringService",
     "muster.v1.UpgradeService",
 ];
@@ -129,6 +132,7 @@ impl Api {
                     .max_decoding_message_size(REQUEST_BYTES_MAX),
             )
             .add_service(OverlayServiceServer::new(self.clone()))
+            .add_service(SecretServiceServer::new(self.clone()))
             .add_service(
                 AuthoringServiceServer::new(self.clone())
                     .max_decoding_message_size(REQUEST_BYTES_MAX),
@@ -239,6 +243,7 @@ partial!(
     ListPiecesResponse,
     FlowMap,
     LivePipeline,
+    SecretDetail,
     BatchGetAgentUsageResponse,
     ServerInfoResponse
 );

@@ -5,6 +5,7 @@ use control::documents::refusals::{self, Conflict, Denied, Refused};
 use control::ops::{self, Caller, Error};
 use control::preview;
 use fleet::governance::actor::{Act, Role};
+use fleet::governance::grants::Teams;
 use manifest::Manifest;
 use node::Actor;
 use partition::chain;
@@ -26,8 +27,8 @@ impl Caller for Operator {
         self.0.role
     }
 
-    fn is_fleet_wide(&self) -> bool {
-        self.0.teams.is_none()
+    fn teams(&self) -> Option<&Teams> {
+        self.0.teams.as_ref()
     }
 
     fn owns_family(&self, documents: &Documents, family: &str) -> bool {

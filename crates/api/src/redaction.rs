@@ -60,7 +60,8 @@ pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
             .collect();
         (!paths.is_empty()).then(|| {
             let message = format!(
-                "literal secret in {} is stored unencrypted: use ${{env:NAME}} or ${{file:PATH}}",
+                "literal secret in {} stays readable in every revision: store it with `muster secrets set NAME --from-file FILE --for \
+                 HOST`, and write ${{secret:NAME}}",
                 checks::summed(&paths)
             );
             checks::warning(FindingKind::Secret, &role.name, message)

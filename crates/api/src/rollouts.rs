@@ -147,6 +147,7 @@ impl Api {
                 false => schedule_lines(&domain),
             },
             parent: stored.parent.clone(),
+            restart: stored.restart.is_some(),
             skipped_regions: (stored.skipped_regions.iter())
                 .map(|skipped| skipped.region.clone())
                 .collect(),

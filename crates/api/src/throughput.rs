@@ -8,7 +8,6 @@ use control::documents::lookup;
 use control::typed;
 use fleet::flows::history::{DAY, HOUR, History, Point, Sample};
 use fleet::flows::{Mean, Subject};
-use otelconfig::add::overlay::PREFIX;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
 use proto::{api, store};
@@ -167,7 +166,7 @@ impl Api {
             .then(|| self.senders(documents, &request.destination));
         let can_matter = |it: &RolloutSummary| {
             let is_sender = senders.as_ref().is_none_or(|all| all.contains(&*it.family));
-            is_sender || it.family.starts_with(PREFIX)
+            is_sender || control::documents::lookup::is_overlay(&it.family)
         };
 
         let mut markers = Vec::new();

@@ -16,6 +16,7 @@ mod period;
 mod record;
 mod restarts;
 mod retention;
+mod secret;
 mod survey;
 
 use std::fmt::Write;

@@ -27,7 +27,9 @@ mod promote;
 mod regions;
 pub mod rehearsal;
 mod releases;
+mod restart;
 pub mod retry;
+pub mod secrets;
 pub mod sources;
 mod start;
 mod steer;
@@ -42,6 +44,7 @@ pub mod validation;
 mod tests;
 
 use fleet::governance::actor::Role;
+use fleet::governance::grants::Teams;
 use manifest::Manifest;
 use partition::control::Documents;
 
@@ -55,6 +58,7 @@ pub use fleet::source::Kind;
 pub use outcome::Outcome;
 pub use preview::{preview, schedule_lines};
 pub use promote::promote;
+pub use restart::restart;
 pub use start::start;
 pub use steer::steer;
 pub use undo::{Undone, last_own_change, undo};
@@ -70,7 +74,12 @@ pub trait Caller: Sync {
 
     /// Its role is not limited to a team.
     fn is_fleet_wide(&self) -> bool {
-        true
+        self.teams().is_none()
+    }
+
+    /// The teams to which its role is limited.
+    fn teams(&self) -> Option<&Teams> {
+        None
     }
 
     fn owns_family(&self, _: &Documents, _family: &str) -> bool {

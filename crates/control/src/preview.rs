@@ -68,7 +68,7 @@ const ID_LETTERS: &[u8] = b"abcdefghijkmnpqrstuvwxyz23456789";
 pub enum Error {
     #[error("there is no family `{0}`: list them with `muster families list`")]
     Family(String),
-    #[error("there is no `{0}`: list the overlays with `muster overlays list`")]
+    #[error("there is no `{0}`: list them with `muster {kind}s list`", kind = .0.split('/').next().unwrap_or_default())]
     Overlay(String),
     #[error(transparent)]
     Compose(#[from] manifest::ComposeError),

@@ -22,3 +22,4 @@ pub mod overlay_manifest;
 pub mod overlay_progress;
 pub mod packages;
 pub mod pending_approvals;
+pub mod secrets;

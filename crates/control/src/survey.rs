@@ -6,8 +6,10 @@
 pub mod claims;
 pub mod drift;
 mod groups;
+pub mod holders;
 mod reach;
 pub mod restart_risks;
+pub(crate) mod restartable;
 pub(crate) mod scope;
 pub(crate) mod starts;
 pub(crate) mod successors;

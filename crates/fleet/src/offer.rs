@@ -87,6 +87,8 @@ pub struct Situation<'a> {
     pub changes_owner: bool,
     /// The report at hand is a full one that names another hash and whose collector started before the offer.
     pub proves_not_received: bool,
+    /// See [`crate::desired_state::Desired::is_restart`].
+    pub is_restart: bool,
 }
 
 /// The answer.
@@ -155,6 +157,7 @@ pub fn decide(s: &Situation<'_>) -> Decision {
     match s.last {
         Some(last) if last.hash == desired => match last.state {
             State::Offered | State::Applying => Decision::Nothing(Why::Outstanding),
+            State::Applied if s.is_restart => s.offer(desired),
             State::Applied if s.changes_owner && s.offerable => Decision::Adopt(desired),
             State::Applied | State::Failed | State::RolledBackByAgent => {
                 Decision::Nothing(Why::Settled)

@@ -1,6 +1,8 @@
 //! Builds a family manifest from config files, or from the config that an agent reports.
 
 mod file;
+pub mod keys;
+pub mod pods;
 mod record;
 pub mod reimport;
 mod telemetry;

@@ -21,7 +21,7 @@ use itertools::Itertools;
 use otelconfig::judge::drops::SIGNALS;
 use otelconfig::read::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
-use primitives::advice::Advice;
+use primitives::advice::{Advice, Remedy};
 
 pub use edit::{Placement, add, skips_first_lines};
 pub use family_file::family_in;
@@ -52,6 +52,9 @@ pub struct Recipe {
     pub name: String,
     #[serde(default)]
     pub questions: Vec<Question>,
+    /// Keys of questions of which exactly one needs an answer.
+    #[serde(default)]
+    one_of: Vec<String>,
     /// Groups the recipes in lists.
     #[serde(default)]
     pub category: String,
@@ -167,6 +170,22 @@ impl Recipe {
                 false => format!("use {}", keys.join(", ")),
             };
             return Err(format!("{} has no question `{unknown}`: {valid}", self.id).into());
+        }
+        let answered = self
+            .one_of
+            .iter()
+            .filter(|key| given.get(*key).is_some_and(|it| !it.is_empty()));
+        if !self.one_of.is_empty() && answered.count() != 1 {
+            let choices = self
+                .questions
+                .iter()
+                .filter(|it| self.one_of.contains(&it.key));
+            let choices = choices.map(|it| (Remedy::Answer(it.key.clone()), it.help.clone()));
+            return Err(Advice::new(format!(
+                "exactly one of `{}` needs an answer: ",
+                self.one_of.join("` and `")
+            ))
+            .choices(choices));
         }
         let mut answers = Answers::default();
         answers.insert(

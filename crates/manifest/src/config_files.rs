@@ -46,10 +46,10 @@ pub(super) fn body(
             let mut config = ConfigMap::new();
             for (name, value) in named {
                 match value.as_str() {
-                    _ if name == otelconfig::add::overlay::FILE => reader.mistake(
+                    _ if [otelconfig::add::overlay::FILE, otelconfig::add::secret::FILE].contains(&name.as_str()) => reader.mistake(
                         join(at, key),
                         format!(
-                            "has the file `{name}`, which Muster generates from overlays: remove it"
+                            "has the file `{name}`, which Muster generates from overlays and secrets: remove it"
                         ),
                     ),
                     _ if name.starts_with(otelconfig::add::addon::PREFIX) => reader.mistake(

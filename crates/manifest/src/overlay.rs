@@ -41,11 +41,11 @@ const KEYS: &[&str] = &[
     "mayDrop",
 ];
 
-/// The manifest of a stored version. `None` for a version that removes the overlay.
+/// The manifest of a stored version. `None` for a version that removes the overlay, and for a secret.
 pub fn overlay_manifest(documents: &Documents, name: &str, version: u64) -> Option<Manifest> {
     let spec = documents
         .overlay(name, version)
-        .filter(|it| !it.is_removal())?;
+        .filter(|it| !it.is_removal() && !it.is_secret())?;
     let owner = documents
         .head(&overlay::qualified(name))?
         .value
@@ -105,6 +105,14 @@ pub(super) fn read(
             reader.mistake(
                 "spec.config",
                 "uses a variable: only a family's own configs can",
+            );
+        }
+        if components(&overlay.config)
+            .is_ok_and(|it| !otelconfig::add::secret::names(&it).is_empty())
+        {
+            reader.mistake(
+                "spec.config",
+                "uses a secret: only a family's own configs can",
             );
         }
         check_components(&overlay, reader);

@@ -1,8 +1,9 @@
-//! Adding to a config: add-ons, own metrics, durability, overlays, masking and variables.
+//! Adding to a config: add-ons, own metrics, durability, overlays, masking, secrets and variables.
 
 pub mod addon;
 pub mod durability;
 pub mod overlay;
+pub mod secret;
 pub mod sensitive;
 pub mod telemetry;
 pub mod variables;

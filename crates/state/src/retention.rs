@@ -54,7 +54,7 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
         let family = &*rollout.family;
         // The desired state and the rollback target come from the newest completed rollout and those after it.
         let is_current = !completed.contains(family);
-        if rollout.is_completed() && !rollout.is_beside {
+        if rollout.is_completed() && !rollout.is_beside && !rollout.is_restart {
             completed.insert(family);
         }
         // Without this record a Git source would roll out again a revision that the family went back from.

@@ -66,6 +66,8 @@ agent:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 512Mi}
+  # A Secret that is mounted at /etc/backend, as for the gateways. Default: none.
+  backendSecret: ""
   extraEnv: []
   extraEnvFrom: []
   extraVolumes: []
@@ -105,6 +107,9 @@ gateway:
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 1Gi}
+  # A Secret that is mounted at /etc/backend, for ${file:/etc/backend/KEY}. `muster agents restart` reads a changed file,
+  # but not a changed variable. Default: the Secret named like the gateways with -backend at the end, if it exists.
+  backendSecret: ""
   extraEnv: []
   extraEnvFrom: []
   extraVolumes: []
@@ -139,6 +144,7 @@ cluster:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 512Mi}
+  backendSecret: ""
   extraEnv: []
   extraEnvFrom: []
   extraVolumes: []

@@ -43,6 +43,7 @@ pub struct Backend {
     pub name: &'static str,
     /// A request gets 401 unless its header `x-NAME-key` has one of these.
     pub keys: Vec<String>,
+    revoked: Mutex<Vec<String>>,
     /// When each value was last seen, in any header.
     header_values: Mutex<HashMap<HeaderValue, Time>>,
     pub address: SocketAddr,
@@ -64,6 +65,7 @@ impl Backend {
         let backend = Arc::new(Backend {
             name,
             keys,
+            revoked: Mutex::default(),
             header_values: Mutex::default(),
             address,
             sizes: Mutex::default(),
@@ -80,25 +82,30 @@ impl Backend {
 
     /// When a request to this backend last had a key of `other`.
     pub fn last_saw_key_of(&self, other: &Backend) -> Option<Time> {
-        let seen = self.header_values.lock().unwrap();
-        let times = other
-            .keys
-            .iter()
-            .filter_map(|key| seen.get(&HeaderValue::from_str(key).unwrap()));
-        times.max().copied()
+        other.keys.iter().filter_map(|key| self.last_saw(key)).max()
     }
 
-    /// Whether a request had this value in any header.
-    pub fn has_seen(&self, value: &str) -> bool {
+    /// When a request last had this value in any header.
+    pub fn last_saw(&self, value: &str) -> Option<Time> {
         let value = HeaderValue::from_str(value).unwrap();
-        self.header_values.lock().unwrap().contains_key(&value)
+        self.header_values.lock().unwrap().get(&value).copied()
+    }
+
+    pub fn has_seen(&self, value: &str) -> bool {
+        self.last_saw(value).is_some()
+    }
+
+    pub fn revoke(&self, key: &str) {
+        self.revoked.lock().unwrap().push(key.to_owned());
     }
 
     fn authenticate(&self, headers: &HeaderMap) -> bool {
         let values = headers.values().map(|it| (it.clone(), self.ledger.now()));
         self.header_values.lock().unwrap().extend(values);
         let sent = headers.get(format!("x-{}-key", self.name));
-        sent.is_some_and(|sent| self.keys.iter().any(|key| key == sent))
+        let revoked = self.revoked.lock().unwrap();
+        let mut valid = self.keys.iter().filter(|key| !revoked.contains(key));
+        sent.is_some_and(|sent| valid.any(|key| key == sent))
     }
 
     /// The bytes of OTLP that it accepted of `logs`, `metrics` or `traces`.

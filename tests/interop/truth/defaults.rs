@@ -1,6 +1,6 @@
 //! With nothing optional set, no accepted record is lost, none arrives unmasked, and a broken edit stops at its canary.
 
-mod company;
+pub mod company;
 
 use std::process::Command;
 

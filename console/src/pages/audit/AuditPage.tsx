@@ -22,6 +22,7 @@ const KINDS = {
   '': 'All objects',
   'family/': 'Families',
   'overlay/': 'Overlays',
+  'secret/': 'Secrets',
   'rollout/': 'Rollouts',
   'agent/': 'Agents',
 }
@@ -30,6 +31,7 @@ const OBJECT_PAGES = new Map<string, (name: string) => string>([
   ['agent', paths.agent],
   ['family', paths.family],
   ['overlay', paths.overlay],
+  ['secret', paths.secret],
   ['rollout', paths.rollout],
 ])
 

@@ -10,7 +10,6 @@ import type { Adoption, Overlay } from '../../gen/muster/v1/overlays_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { count, parseRevision, revision as revisionLabel } from '../../model/format'
 import { overlayKey } from '../../model/overlay'
-import { rolloutTitle } from '../../model/rollout'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
@@ -21,10 +20,7 @@ import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
-import { RolloutActions } from '../rollouts/RolloutActions'
-import { RolloutStatus } from '../rollouts/RolloutStatus'
-import { useRollout } from '../rollouts/useRollout'
-import { OverlayRollout } from './OverlayRollout'
+import { LastRollout } from './LastRollout'
 import { VersionView } from './VersionView'
 
 export default function OverlayPage() {
@@ -128,27 +124,6 @@ function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigin
         {back ? 'Preview rollback to' : 'Preview'} {revisionLabel(shown)}
       </Button>
     </>
-  )
-}
-
-function LastRollout({ id }: { id: string }) {
-  return (
-    <Loaded query={useRollout(id)}>
-      {(rollout) => (
-        <>
-          <div className="row between">
-            <div className="row">
-              <h2>Rollout of {rolloutTitle(rollout)}</h2>
-              <RolloutStatus rollout={rollout} />
-            </div>
-            <div className="row">
-              <RolloutActions rollout={rollout} />
-            </div>
-          </div>
-          <OverlayRollout rollout={rollout} />
-        </>
-      )}
-    </Loaded>
   )
 }
 

@@ -10,6 +10,7 @@ import { usePreview } from '../../components/usePreview'
 import type { PreviewResponse, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission, RequirementKind } from '../../gen/muster/v1/types_pb'
 import { plural, revision as revisionLabel } from '../../model/format'
+import { overlayName } from '../../model/overlay'
 import { blockedFamilies, requires, startBlocker } from '../../model/preview'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -118,7 +119,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
         }
         description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
         permission={Permission.MOVE_ROLLOUT}
-        wholeFleet={preview.overlay !== undefined}
+        wholeFleet={overlayName(preview.family) !== undefined}
         disabledReason={startBlocker(preview)}
         run={async ({ value, idempotencyKey }) => {
           const { id } = await call(rpc.startRollout, {

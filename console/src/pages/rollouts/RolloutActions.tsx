@@ -6,6 +6,7 @@ import { Undo } from '../../components/Undo'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { rolledBackWith } from '../../model/delivery'
+import { overlayName } from '../../model/overlay'
 import { isOpen, rolloutTitle, undoneBy, verbBlocker, verbLabel, verbsOf, type Verb } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
@@ -64,7 +65,7 @@ export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: V
       title={`${name} ${rolloutTitle(rollout)}`}
       description={rollout.parent ? "Halts the overlay's rollout in every family." : description}
       permission={Permission.MOVE_ROLLOUT}
-      wholeFleet={rollout.overlay !== undefined}
+      wholeFleet={overlayName(rollout.family) !== undefined}
       disabledReason={verbBlocker(rollout, verb)}
       run={async ({ value, idempotencyKey }) => {
         const { rolloutState } = await call(method, { id: rollout.id, reason: value('reason'), idempotencyKey })
@@ -90,7 +91,7 @@ export function Promote({ rollout, accepts = false }: { rollout: Rollout; accept
           : 'The rollout goes on to the next wave in every role that waits for this.'
       }
       permission={Permission.MOVE_ROLLOUT}
-      wholeFleet={rollout.overlay !== undefined}
+      wholeFleet={overlayName(rollout.family) !== undefined}
       run={async ({ value, idempotencyKey }) => {
         await call(rpc.promoteRollout, { id: rollout.id, reason: value('reason'), idempotencyKey })
         return 'The rollout is promoted.'

@@ -5,6 +5,7 @@ import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { plural } from '../../model/format'
 import { unrecovered } from '../../model/rollout'
+import { deliveredKind } from '../../model/secret'
 import { paths } from '../../paths'
 import { Notice } from '../../ui/Notice'
 
@@ -12,7 +13,7 @@ import { Notice } from '../../ui/Notice'
 export function RolloutFailures({ rollout }: { rollout: Rollout }) {
   const { id, from, to, remaining, recordedFailures, rolloutState } = rollout
   const bad = rolloutState === RolloutState.COMPLETED ? from : to
-  const of = rollout.overlay ? ' of the overlay' : ''
+  const of = rollout.overlay ? ` of the ${deliveredKind(rollout.family)}` : ''
   // A failure that is not accepted is the rollout's cause, which has its own notice.
   const accepted = recordedFailures.filter(({ acceptedBy }) => acceptedBy)
   const unhealthy = unrecovered(rollout)

@@ -10,6 +10,7 @@ import type { Rollout, WaitingReason } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, ReasonKind, RolloutState, WaitingKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, plural, printable } from '../../model/format'
 import { overlayName } from '../../model/overlay'
+import { secretName } from '../../model/secret'
 import { describeCause, describeWaiting } from '../../model/reasons'
 import { questionOf } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
@@ -109,9 +110,13 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
 
 function useRevisionHash(family: string, number: bigint) {
   const name = overlayName(family)
-  const ofFamily = useApi(rpc.getFamily, { name: family, revision: number }, { poll: POLL.never, enabled: !name })
+  const isSecret = secretName(family) !== undefined
+  const isFamily = !name && !isSecret
+  const ofFamily = useApi(rpc.getFamily, { name: family, revision: number }, { poll: POLL.never, enabled: isFamily })
+  const ofSecret = useApi(rpc.getSecret, { name: family }, { poll: POLL.never, enabled: isSecret })
   const ofOverlay = useApi(rpc.getOverlay, { name, version: number }, { poll: POLL.never, enabled: Boolean(name) })
-  return (ofFamily.data?.revision ?? ofOverlay.data?.versions.find((summary) => summary.number === number))?.hash
+  const versions: { number: bigint; hash: string }[] = (ofOverlay.data ?? ofSecret.data)?.versions ?? []
+  return (ofFamily.data?.revision ?? versions.find((summary) => summary.number === number))?.hash
 }
 
 function Approval({ rollout: { family, to, plan, back, supersedes, author } }: { rollout: Rollout }) {

@@ -7,6 +7,7 @@ import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
 import { buckets, headline, isOpen, rolloutTitle } from '../../model/rollout'
+import { deliveredKind, secretName } from '../../model/secret'
 import { describeInstalls } from '../../model/versions'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
@@ -39,7 +40,11 @@ export default function RolloutPage() {
       title={data ? rolloutTitle(data) : id}
       parent={{ label: 'Rollouts', to: '/rollouts' }}
       status={<RolloutStatus rollout={data} />}
-      description={data?.overlay && <Link to={paths.family(data.family, { revision: data.to })}>Show the overlay</Link>}
+      description={
+        data?.overlay && (
+          <Link to={paths.family(data.family, { revision: data.to })}>Show the {deliveredKind(data.family)}</Link>
+        )
+      }
       actions={data && <RolloutActions rollout={data} />}
     >
       <Loaded query={query}>
@@ -135,6 +140,7 @@ function Details({ rollout }: { rollout: Rollout }) {
       title="Details"
       aside={
         from > 0n &&
+        !rollout.restart &&
         !rollout.overlay && (
           <Link to={paths.family(family, { tab: 'changes', from, revision: to })}>Compare revisions</Link>
         )
@@ -143,7 +149,7 @@ function Details({ rollout }: { rollout: Rollout }) {
       <Facts
         facts={{
           ID: <code>{id}</code>,
-          [rollout.overlay ? 'Overlay' : 'Family']: <FamilyLink name={family} />,
+          [secretName(family) ? 'Secret' : rollout.overlay ? 'Overlay' : 'Family']: <FamilyLink name={family} />,
           Revision: (
             <>
               {rollout.back && 'Back to '}

@@ -161,11 +161,11 @@ impl AgentService for Api {
         &self,
         request: Request<api::RestartAgentsRequest>,
     ) -> Reply<ChangedAgents> {
-        let actor = self.require(&request, Act::ManageAgents)?;
+        let operator = self.operator(&request, Act::ManageAgents)?;
         let request = request.get_ref();
         let selected = self.resolve_targets(&request.uids, &request.selector)?;
-        let changed = agents::restart(&self.node, &selected, &actor, &request.idempotency_key);
-        Ok(Response::new(changed.await))
+        let changed = control::ops::restart(&self.node, &selected, request, &operator);
+        changed.await.map(Response::new).map_err(status)
     }
 
     async fn forget_agent(

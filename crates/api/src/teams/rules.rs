@@ -158,6 +158,8 @@ fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
         "ListOverlays" | "GetOverlay" | "RenderOverlays" | "MaskConfig" => {
             (Act::Read, Rule::InHandler)
         }
+        "ListSecrets" | "GetSecret" => (Act::Read, Rule::InHandler),
+        "SetSecret" | "RetireSecret" => (Act::Edit, Rule::InHandler),
         "GetCompliance" => (Act::Read, selects!(GetComplianceRequest)),
         "GetLeaks" => (Act::Read, selects!(GetLeaksRequest)),
         "ExportPeriodCertificate" => (Act::Read, Rule::FleetOnly),

@@ -5,6 +5,7 @@
 //! not reveal whether the object exists.
 
 use control::revisions::packages;
+use control::revisions::secrets::is_shared;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
@@ -12,6 +13,7 @@ use itertools::Itertools;
 use manifest::Manifest;
 use otelconfig::family::split_owner;
 use partition::client::agents::GetRow;
+use partition::control::overlays::version_in;
 use partition::control::{Documents, rollout_state};
 use primitives::selector::{Facts, Selector};
 use proto::{api, store};
@@ -65,6 +67,17 @@ fn is_confined_revision(documents: &Documents, family: &store::Family, number: u
 }
 
 fn owned<'d>(documents: &'d Documents, teams: &Teams, name: &str) -> Option<&'d store::Family> {
+    if let Some(head) = documents.secrets.get(name).map(|it| &*it.value) {
+        // Its rollout changes every family that uses it.
+        let mut users = documents
+            .revisions_with_secrets()
+            .filter(|it| version_in(it, name) != 0);
+        let is_own = teams.contains(&head.owner)
+            && !is_shared(head)
+            && users.all(|it| owned(documents, teams, &it.family).is_some());
+        return is_own.then_some(head);
+    }
+
     let family = &*documents.families.get(name)?.value;
     let delivers_inside = || {
         let open = control::documents::lookup::open_rollouts(documents, name);
@@ -122,6 +135,7 @@ pub(crate) fn check_revision(
             teams,
             &format!("this revision of family `{name}`"),
         )),
+        Some(_) if documents.secrets.contains_key(name) => Ok(()),
         Some(_) if packages::differ_from_stable(documents, name, number) => {
             Err(changes_packages(name))
         }
@@ -168,7 +182,7 @@ pub(crate) fn lists_rollout(
     own: Option<&Teams>,
 ) -> bool {
     let is_wanted = match family {
-        // A team's role cannot see the rollout of an overlay, so it gets the children instead.
+        // A team's role cannot see the rollout of an overlay or a shared secret, so it gets the children.
         "" => own.is_some() || !rollout.is_child,
         family => *rollout.family == *family,
     };

@@ -146,19 +146,21 @@ async fn confirm_revision(
     Ok(())
 }
 
-/// For an overlay, prints the manifest and returns only the fields that the prompt shows.
+/// For an overlay, prints the manifest. For it and for a secret, returns only the fields that the prompt shows.
 async fn read_revision(
     name: &str,
     number: u64,
     client: &Client,
     action: &str,
 ) -> Result<api::Revision, Failure> {
-    let Some(overlay) = name.strip_prefix(PREFIX) else {
+    if !name.contains('/') {
         let family = families::read(action, name, number, client).await?;
         return Ok(family.revision.unwrap_or_default());
-    };
-    let detail = overlays::read(overlay, number, client).await?;
-    let mut versions = detail.versions.into_iter();
+    }
+    let mut versions = super::previous::history(name, client)
+        .await?
+        .revisions
+        .into_iter();
     let version = versions.find(|it| number == 0 || it.number == number);
     let version = version.ok_or_else(|| {
         Failure::new(
@@ -166,9 +168,15 @@ async fn read_revision(
             format!("cannot {action}: it has no r{number}"),
         )
     })?;
-    match detail.manifest.as_str() {
-        "" => notice("This revision removes the overlay from every family."),
-        manifest => notice(clean_lines(manifest)),
+    if let Some(overlay) = name.strip_prefix(PREFIX) {
+        match overlays::read(overlay, number, client)
+            .await?
+            .manifest
+            .as_str()
+        {
+            "" => notice("This revision removes the overlay from every family."),
+            manifest => notice(clean_lines(manifest)),
+        }
     }
     Ok(api::Revision {
         number: version.number,

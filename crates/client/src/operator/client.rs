@@ -22,6 +22,7 @@ use proto::api::notification_service_client::NotificationServiceClient;
 use proto::api::overlay_service_client::OverlayServiceClient;
 use proto::api::proof_service_client::ProofServiceClient;
 use proto::api::rollout_service_client::RolloutServiceClient;
+use proto::api::secret_service_client::SecretServiceClient;
 use proto::api::upgrade_service_client::UpgradeServiceClient;
 use proto::api::usage_service_client::UsageServiceClient;
 use sso::device::Session;
@@ -86,6 +87,7 @@ services! {
     Governance = GovernanceServiceClient,
     Notifications = NotificationServiceClient,
     Overlays = OverlayServiceClient,
+    Secrets = SecretServiceClient,
     Proof = ProofServiceClient,
     Rollouts = RolloutServiceClient,
     Upgrades = UpgradeServiceClient,

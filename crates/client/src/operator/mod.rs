@@ -50,6 +50,7 @@ pub mod remove;
 mod result;
 pub mod rollout;
 pub mod rollouts;
+pub mod secrets;
 pub mod session;
 pub mod sources;
 pub mod start;
@@ -103,6 +104,9 @@ pub enum Operator {
     /// Inspect and delete overlays, which add components to many families
     #[command(subcommand, alias = "overlay", after_help = overlays::EXAMPLES)]
     Overlays(overlays::Command),
+    /// Store, replace and retire the keys of backends
+    #[command(subcommand, alias = "secret", after_help = secrets::EXAMPLES)]
+    Secrets(secrets::Command),
     /// Inspect and delete policies, which set rules for every family
     #[command(subcommand, alias = "policy", after_help = policies::EXAMPLES)]
     Policies(policies::Command),
@@ -287,6 +291,7 @@ async fn dispatch(
         }
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
+        Secrets(command) => secrets::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,
         Status(args) => status::run(args, &connect().await?, out).await,
         Flows(args) => flows::run(args, &connect().await?, out).await,

@@ -1,5 +1,6 @@
 //! The history of a family or overlay, and the revision that was stable before the current one.
 
+use otelconfig::add::secret;
 use proto::api::{self, RolloutState};
 
 use crate::exit::{Code, Failure};
@@ -23,8 +24,24 @@ impl History {
     }
 }
 
-/// `family` may be `overlay/NAME`.
+/// `family` may be `overlay/NAME` or `secret/NAME`.
 pub async fn history(family: &str, client: &Client) -> Result<History, Failure> {
+    if secret::is_qualified(family) {
+        let detail = super::secrets::read(family, client).await?;
+        let head = detail.secret.unwrap_or_default();
+        let summary = |it: api::SecretVersion| api::RevisionSummary {
+            number: it.number,
+            hash: it.hash,
+            author: it.author,
+            note: it.note,
+            ..Default::default()
+        };
+        return Ok(History {
+            stable: head.current,
+            rollout: head.rollout,
+            revisions: detail.versions.into_iter().map(summary).collect(),
+        });
+    }
     if let Some(name) = family.strip_prefix(PREFIX) {
         let detail = overlays::read(name, 0, client).await?;
         let head = detail.overlay.unwrap_or_default();
@@ -67,7 +84,7 @@ pub async fn stable(family: &str, client: &Client) -> Result<Option<u64>, Failur
     };
     let call = client.call("list rollouts", Rollouts::list_rollouts, &request);
     let before = before_stable(&history, &call.await?.rollouts);
-    let before = before.filter(|it| *it != 0 || !family.starts_with(PREFIX));
+    let before = before.filter(|it| *it != 0 || !family.contains('/'));
     before.map(|it| (it != 0).then_some(it)).ok_or_else(|| {
         let what = match history.stable {
             0 => format!("{name} has no stable revision"),
@@ -80,7 +97,9 @@ pub async fn stable(family: &str, client: &Client) -> Result<Option<u64>, Failur
                     shell_quote(overlay)
                 )
             }
-            None if history.stable != 0 => format!("{name_one}, or pass --baseline"),
+            None if history.stable != 0 && !secret::is_qualified(family) => {
+                format!("{name_one}, or pass --baseline")
+            }
             _ => name_one,
         };
         Failure::new(Code::Conflict, what).hint(hint)

@@ -49,6 +49,7 @@ pub async fn run_beside(
     let last = to_end(watched, until, client, out, beside).await?;
     verdict(&last)?;
     super::leaks::check_completed(&last, client, out).await?;
+    super::secrets::check_completed(&last, client).await?;
     check_returned(&last, client, out).await
 }
 

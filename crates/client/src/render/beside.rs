@@ -25,6 +25,12 @@ pub fn origin(rollout: &Rollout, style: &Style) -> Vec<String> {
     if rollout.overlay.as_ref().is_some_and(|it| it.removal) {
         lines.push("removes the overlay from every family".to_owned());
     }
+    if rollout.restart {
+        lines.push(
+            "restarts collectors; Muster cannot see what they then read from files or variables"
+                .to_owned(),
+        );
+    }
     if rollout.back {
         let to = revision(rollout.to);
         lines.push(format!("returns agents to {to}"));

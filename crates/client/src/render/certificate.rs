@@ -58,7 +58,14 @@ pub fn summary(
             "Approval",
             exported.map(|it| clean(&it.approval())).unwrap_or_default(),
         ),
-        ("Families", of_overlay(summary.families.to_string())),
+        (
+            "Families",
+            if summary.family.contains('/') {
+                summary.families.to_string()
+            } else {
+                String::new()
+            },
+        ),
         (
             "Leak tests",
             of_overlay(match summary.tests_passed {
@@ -105,7 +112,13 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         ("Completed", clean(&statement.observed_at)),
         ("Approval", clean(&statement.approval())),
         ("Families", overlay.map(families).unwrap_or_default()),
-        ("Leak tests", overlay.map(tests).unwrap_or_default()),
+        (
+            "Leak tests",
+            overlay
+                .filter(|_| statement.family.starts_with(PREFIX))
+                .map(tests)
+                .unwrap_or_default(),
+        ),
         (
             "Live traffic",
             overlay

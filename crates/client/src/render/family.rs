@@ -251,7 +251,7 @@ fn variables_section(variables: &api::Variables, full: bool) -> String {
 fn composed(original: u64, overlays: &[api::OverlayRef]) -> String {
     match (original, overlay_versions(overlays)) {
         (0, overlays) => prefixed("with ", &overlays),
-        (_, overlays) if overlays.is_empty() => format!("{} without overlays", revision(original)),
+        (_, overlays) if overlays.is_empty() => format!("from {}", revision(original)),
         (_, overlays) => format!("{} with {overlays}", revision(original)),
     }
 }

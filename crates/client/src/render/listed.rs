@@ -29,6 +29,7 @@ listed! {
     ListPlansResponse: plans.name,
     ListPoliciesResponse: policies.name,
     ListRolloutsResponse: rollouts.id,
+    ListSecretsResponse: secrets.name,
     ListSourcesResponse: sources.name,
     ListTokensResponse: tokens.name,
     ListWebhooksResponse: webhooks.name,

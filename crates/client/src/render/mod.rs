@@ -49,6 +49,7 @@ pub mod restart_risks;
 mod revisions;
 pub mod rollout;
 pub mod samples;
+pub mod secrets;
 pub mod sources;
 pub mod status;
 pub mod table;

@@ -17,10 +17,10 @@ pub const PREFIX: &str = "overlay/";
 /// Lists of families are cut after this many names or rows.
 const FAMILIES: usize = 12;
 
-/// `family web` or `overlay mask-emails`, for messages.
+/// `family web`, `overlay mask-emails` or `secret vendor-a`, for messages.
 pub fn subject(family: &str) -> String {
-    match family.strip_prefix(PREFIX) {
-        Some(name) => format!("overlay {name}"),
+    match family.split_once('/') {
+        Some((kind, name)) => format!("{kind} {name}"),
         None => format!("family {family}"),
     }
 }

@@ -64,6 +64,7 @@ fn review(rollout: &Rollout, style: &Style) -> Cell {
 /// `r3 → r4`; `r4` where there was nothing before.
 pub fn change(rollout: &Rollout) -> String {
     match rollout.from {
+        _ if rollout.restart => format!("{} restart", revision(rollout.to)),
         0 => revision(rollout.to),
         from => format!("{} → {}", revision(from), revision(rollout.to)),
     }

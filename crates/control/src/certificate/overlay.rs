@@ -117,7 +117,7 @@ fn families(
             planned.get(&*head.name),
         );
         let has = version_in(stable, &spec.name);
-        let wanted = if spec.selects(&head.name, &head.owner) {
+        let wanted = if documents.selects(spec, &head.name) {
             rollout.to
         } else {
             0
@@ -125,6 +125,7 @@ fn families(
         let has_wanted = documents.is_equivalent(&spec.name, has, wanted);
         let status = match plan {
             None if spec.is_removal() && has == 0 => return None,
+            _ if spec.is_secret() && has == 0 => return None,
             _ if has_wanted && (wanted != 0 || spec.is_removal()) => UPDATED,
             _ if has_wanted => EXCLUDED,
             Some(plan) if !plan.skipped_by.is_empty() => SKIPPED,
@@ -327,7 +328,7 @@ fn test_caveats(overlay: &Overlay, spec: &otelconfig::add::overlay::Overlay) -> 
         .map(|it| it.name.as_str())
         .filter(|it| !tested.contains(it))
         .collect();
-    if overlay.changes_data() && !untested.is_empty() {
+    if overlay.changes_data() && !spec.is_secret() && !untested.is_empty() {
         let subject = format!("leak tests in {}", named(untested));
         found.push(caveat(
             NOT_VERIFIED,

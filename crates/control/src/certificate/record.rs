@@ -12,7 +12,7 @@ use formats::certificate::overlay::OverlayVersion;
 use partition::client::{Query, StoreError};
 use partition::ledger::{Fatal, ProposeError, entry, now_ms, put, put_any, table};
 use partition::{Partition, chain, desired_of};
-use primitives::wording::plural;
+use primitives::wording::{first_few, plural};
 use proto::store::{self, Link, Write};
 use state::control::overlays::uses;
 use state::inventory::{List, Row};
@@ -23,7 +23,7 @@ use super::caveats::{NOT_VERIFIED, caveat};
 use super::lines::{NOT_APPLIED, PartitionLines, line, position};
 use super::retention::{of_stable, removals};
 use super::survey::Survey;
-use super::{counts, lines_key, timestamp};
+use super::{counts, lines_key, secret, timestamp};
 use crate::context::Context;
 use crate::rollout::account;
 use crate::survey::withheld::Withheld;
@@ -32,6 +32,8 @@ use crate::survey::withheld::Withheld;
 const CHUNK_LINES: usize = 2_000;
 /// The family owns the agent, but no role of the revision matches it.
 const NOT_SELECTED: &str = "not selected";
+/// A restart was for the agent, but it was away.
+const NOT_RESTARTED: &str = "not restarted";
 
 /// Stores the agent lines of a rollout at this version, and returns the writes that publish its certificate. They belong
 /// in the entry that completes the rollout.
@@ -99,7 +101,12 @@ fn observe(
     let mut roles = Vec::new();
     // One copy, so that an overlay's lines and its families' hashes agree.
     let documents = rollout.overlay.as_ref().map(|_| cx.control.read().clone());
+    let is_secret = otelconfig::add::secret::is_qualified(&rollout.family);
     let replies = match &documents {
+        Some(_) if is_secret => cx.gather(&secret::Holders {
+            secret: rollout.family.clone(),
+            version: rollout.to,
+        }),
         Some(documents) => cx.gather(&Survey::new(documents, rollout)),
         None => cx.gather(&Evidence {
             rollout: rollout.clone(),
@@ -127,6 +134,12 @@ fn observe(
         ..statement(cx, rollout, &lines)
     };
     statement.caveats.extend(withheld_caveats(&lines));
+    if is_secret {
+        statement.caveats.extend(secret::caveats(&lines));
+    }
+    if rollout.restart.is_some() {
+        statement.caveats.extend(restart_caveats(&lines));
+    }
     if let Some(documents) = &documents {
         super::overlay::add_to_statement(
             cx,
@@ -150,6 +163,25 @@ fn withheld_caveats(lines: &[Line]) -> Vec<Caveat> {
         .into_iter()
         .filter_map(of_reason)
         .collect()
+}
+
+/// A restart shows only that a collector has read its files again, and not what was in them.
+fn restart_caveats(lines: &[Line]) -> Vec<Caveat> {
+    let detail = "this certifies only the restart. Muster cannot see the files and variables that a collector reads, such as a key";
+    let mut caveats = vec![caveat(
+        NOT_VERIFIED,
+        "what the collectors read".to_owned(),
+        detail,
+    )];
+
+    let missed = lines.iter().filter(|it| {
+        matches!(it.kind, Kind::Exception | Kind::Absent) || it.status == NOT_RESTARTED
+    });
+    let names = Vec::from_iter(missed.map(|it| it.name.clone()));
+    let subject = format!("{} {NOT_RESTARTED}", plural(names.len() as u64, "agent"));
+    caveats
+        .extend((!names.is_empty()).then(|| caveat(NOT_VERIFIED, subject, &first_few(&names, 10))));
+    caveats
 }
 
 fn encode(
@@ -354,6 +386,11 @@ impl Evidence {
             None => Kind::LeftOut,
         };
         let status = match has_applied(row, snapshot.family(&self.rollout.family), role) {
+            _ if self.rollout.restart.is_some()
+                && absent.is_some_and(|it| it.get(&row.uid).is_some()) =>
+            {
+                NOT_RESTARTED
+            }
             true if self.is_not_upgraded(Some(row)) => NOT_UPGRADED,
             true => "applied",
             false => NOT_APPLIED,

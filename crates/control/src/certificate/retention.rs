@@ -13,7 +13,8 @@ pub(super) fn of_stable(documents: &Documents) -> BTreeSet<String> {
     let heads = documents
         .families
         .values()
-        .chain(documents.overlays.values());
+        .chain(documents.overlays.values())
+        .chain(documents.secrets.values());
     let ends = heads.flat_map(|head| {
         let all = documents.rollouts.summaries_of(&head.value.name);
         let mut completed = all.filter(|it| it.to == head.value.stable && it.is_completed());
@@ -34,9 +35,8 @@ pub(super) fn removals(
         .collect::<Result<_, _>>()?;
     all.sort_by_key(|(_, version, _)| std::cmp::Reverse(*version));
     // Counted apart, because one overlay's rollout can add a certificate for each of hundreds of families.
-    let class = |it: &store::Certificate| {
-        usize::from(it.family.starts_with(otelconfig::add::overlay::PREFIX))
-    };
+    let class =
+        |it: &store::Certificate| usize::from(crate::documents::lookup::is_overlay(&it.family));
     let (mut kept, mut lines) = ([0; 2], new.agents);
     kept[class(new)] = 1;
     let mut writes = Vec::new();

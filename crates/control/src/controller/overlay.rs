@@ -2,13 +2,14 @@
 //!
 //! The overlay's rollout, the parent, is a `Rollout` without roles, so approvals, previews, restore and retention need no
 //! second form. A child is an ordinary rollout. It has no preview of its own, and takes no agents from other families.
-//! A family with an open rollout gets [two children](crate::revisions::beside) if the overlay masks.
+//! A family with an open rollout gets [two children](crate::revisions::beside) if the overlay masks, or is a secret.
 //!
 //! Each pass derives a family's status from its stable revision and its rollouts, then starts children until the open
 //! stage is full. A rollback changes only the version that each family must end with. The entry that stops one child
 //! also halts the parent and the other children, so one fence covers them.
 
 mod children;
+mod secrets;
 
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::State;
@@ -126,7 +127,9 @@ async fn advance(
     let mut next = parent.clone();
     if open == 0 && open_children(documents, parent).next().is_none() {
         next.overlay = Some(store::OverlayProgress { families });
-        if awaits_counts(cx, documents, &next).await {
+        if awaits_counts(cx, documents, &next).await
+            || secrets::awaits_holders(cx, documents, &next).await?
+        {
             return Ok(());
         }
         let total = count(|it| it != Status::Gone);
@@ -268,7 +271,7 @@ async fn finish(
         "rollout.complete"
     };
 
-    if let Some(head) = documents.overlays.get(&parent.family) {
+    if let Some(head) = documents.head(&parent.family) {
         let mut next = store::Family::clone(&head.value);
         if parent.roll_back.is_none() {
             change.writes.extend(promote(documents, &mut next, &parent));

@@ -149,7 +149,7 @@ async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<
     change.writes.extend(guards);
     change.writes.extend(compose::stable_overlays_unchanged(
         &documents,
-        &stored.family,
+        &target.revision,
     ));
     cx.propose_in_turn(change).await?;
     if replaced.is_some() {
@@ -199,8 +199,9 @@ fn superseded<'d>(
 
 /// Aborts the rollout if the fleet is no longer what its preview showed.
 async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotOpened> {
-    // The child of an overlay's rollout has no preview of its own.
-    if now_ms().saturating_sub(stored.created_ms) < BOUND_MS || !stored.parent.is_empty() {
+    // A restart has no preview, and the child of an overlay's rollout has none of its own.
+    let has_none = stored.restart.is_some() || !stored.parent.is_empty();
+    if now_ms().saturating_sub(stored.created_ms) < BOUND_MS || has_none {
         return Ok(());
     }
     let gone = || NotOpened::Abort(format!("its preview {} is gone", stored.preview));

@@ -1,5 +1,6 @@
 //! Finds documents by the names in a request.
 
+use otelconfig::add::secret;
 use partition::control::{Documents, rollout_state};
 use proto::store::{Family, Revision, RevisionState, Rollout};
 
@@ -10,12 +11,13 @@ pub fn family<'d>(documents: &'d Documents, name: &str) -> Result<&'d Family, No
     found.ok_or_else(|| NotFound::Family(name.to_owned()))
 }
 
-/// A family, or the head of `overlay/NAME`.
+/// A family, or the head of `overlay/NAME` or `secret/NAME`.
 pub fn head<'d>(documents: &'d Documents, name: &str) -> Result<&'d Family, NotFound> {
-    match documents.overlays.get(name) {
+    match documents.head(name) {
         Some(doc) => Ok(&doc.value),
+        None if secret::is_qualified(name) => Err(NotFound::Secret(name.to_owned())),
         None if is_overlay(name) => Err(NotFound::Overlay(name.to_owned())),
-        None => family(documents, name),
+        None => Err(NotFound::Family(name.to_owned())),
     }
 }
 
@@ -93,9 +95,9 @@ pub(crate) fn was_active(revision: &Revision) -> bool {
     )
 }
 
-/// Whether this name, given in place of a family's, is that of an overlay.
+/// Whether this name, given in place of a family's, is that of an overlay. A secret is rolled out as one.
 pub fn is_overlay(name: &str) -> bool {
-    name.starts_with(otelconfig::add::overlay::PREFIX)
+    name.starts_with(otelconfig::add::overlay::PREFIX) || secret::is_qualified(name)
 }
 
 pub(crate) fn open_waves(stored: &Rollout) -> u32 {

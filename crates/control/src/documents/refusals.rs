@@ -37,6 +37,10 @@ pub enum NotFound {
     Objects(Vec<String>),
     #[error("there is no overlay `{}`: list them with `muster overlays list`", .0.trim_start_matches(otelconfig::add::overlay::PREFIX))]
     Overlay(String),
+    #[error("there is no secret `{}`: list them with `muster secrets list`", otelconfig::add::secret::unqualified(.0))]
+    Secret(String),
+    #[error("secret {0} has no version {1}: list them with `muster secrets get {0}`")]
+    SecretVersion(String, u64),
     #[error("the overlay does not select family {0}, and the family does not have it")]
     InOverlay(String),
     #[error("there is no policy `{0}`: list them with `muster policies list`")]
@@ -94,6 +98,13 @@ pub enum Invalid {
     Supersede(String),
     #[error("nothing can be skipped in this request for {0}: name `overlay/NAME` and the families to leave out")]
     NotOverlay(String),
+    #[error("the value has {0} bytes: a secret has {min} to {max}, and no NUL", min = otelconfig::add::secret::VALUE_BYTES_MIN,
+            max = otelconfig::add::secret::VALUE_BYTES_MAX)]
+    SecretValue(usize),
+    #[error("secret {0} is new, so it needs a value and the hosts that may get it: pass --from-file FILE and --for HOST")]
+    NewSecret(String),
+    #[error("the hosts of a secret are up to {0} names or globs, such as api.example.com or *.example.com:4317")]
+    SecretHosts(usize),
     #[error("no label changes specified: use KEY=VALUE to set a label and KEY- to remove one")]
     NoLabels,
     #[error("`{0}` is not a valid label key: use letters, digits and . _ / -")]
@@ -189,6 +200,20 @@ pub enum Refused {
     #[error("pin {pin}: {revision} lacks the current masking of overlay {overlay}, so its agents would export sensitive \
              data: pin them to a revision that has it, or allow an unmasked revision (`--unmasked`)")]
     PinUnmasks { pin: String, revision: RevisionName, overlay: String },
+
+    // Secrets.
+    #[error("{0}")]
+    SecretUse(String),
+    #[error("version {1} of secret {0} is retired, so it cannot be delivered: store a value with `muster secrets set {0}`")]
+    RetiredSecret(String, u64),
+    #[error("version {1} of secret {0} is still delivered to {2}: replace it first with `muster rollout start secret/{0} --wait`")]
+    SecretInUse(String, u64, String),
+    #[error("secret {0} has the open rollout {1}: let it end, or undo it with `muster rollout undo {1}`")]
+    SecretRolling(String, String),
+    #[error("secret {0} has {1} versions that are not retired, which is the limit: erase old ones with `muster secrets retire`")]
+    TooManyVersions(String, usize),
+    #[error("there are {0} secrets, which is the limit: retire the versions of those that no family uses")]
+    TooManySecrets(usize),
 
     // Starting a rollout from an apply.
     #[error("rollout {id} was {state} by an operator: check the cause, then replace it with `muster rollout start {family} \

@@ -105,7 +105,12 @@ pub async fn label(
     Ok(changed)
 }
 
-pub async fn restart(cx: &Context, agents: &[Located], actor: &str, key: &str) -> ChangedAgents {
+pub async fn restart_now(
+    cx: &Context,
+    agents: &[Located],
+    actor: &str,
+    key: &str,
+) -> ChangedAgents {
     let order = Order {
         actor,
         action: "agent.restart",

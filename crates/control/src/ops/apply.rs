@@ -126,6 +126,7 @@ fn decide(
     caller.check_apply(tx.documents, &request.source, manifests)?;
     expected::check(tx.documents, request, manifests)?;
     sources::check_commit(tx.documents, request)?;
+    super::secrets::check_manifests(tx.documents, manifests, caller)?;
     let to_prune = families_to_prune(tx.documents, request, manifests);
     if !caller.is_fleet_wide() {
         to_prune

@@ -9,6 +9,7 @@ use fleet::governance::pin;
 use otelconfig::family::check_name;
 use partition::client::Located;
 use partition::client::agents::GetRow;
+use partition::control::overlays::uses;
 use partition::control::{self, Documents};
 use partition::ledger::{delete_any, now_ms, once, table};
 use primitives::selector::{Facts, Selector};
@@ -22,6 +23,7 @@ use crate::context::Context;
 use crate::documents::lookup;
 use crate::documents::refusals::{Invalid, NotFound, Refused};
 use crate::revisions::authority::{self, Change};
+use crate::revisions::compose::with_current_secrets;
 use crate::time::second;
 
 /// Every agent is checked against each pin that has not ended.
@@ -66,10 +68,26 @@ pub async fn set(
             }
         }
         check(tx.documents, &pin, family.stable)?;
+        use_current_secrets(tx, &mut pin)?;
         stage(tx, &pin)?;
         Ok(pin)
     })
     .await
+}
+
+/// A pin at an earlier revision must not bring back a key that has been replaced since.
+fn use_current_secrets(tx: &mut Transaction<'_>, pin: &mut Pin) -> Result<()> {
+    let named = lookup::revision(tx.documents, &pin.family, pin.revision)?;
+    let current = with_current_secrets(tx.documents, named).map_err(crate::preview::Error::from)?;
+    super::secrets::check_deliverable(tx.documents, &current)?;
+
+    if current.number != named.number {
+        (pin.revision, pin.earlier_forms) = (current.number, vec![named.number]);
+    }
+    if tx.documents.numbered(&pin.family, current.number).is_none() {
+        tx.put(&current);
+    }
+    Ok(())
 }
 
 /// A team's pin must not keep agents from their family's overlays. Any other pin keeps them from masking only if the request
@@ -135,7 +153,15 @@ fn check(documents: &Documents, stored: &Pin, stable: u64) -> Result<()> {
     }
     // A pin can move an agent without waves, so its revision must have passed approvals and a rollout.
     let revision = lookup::revision(documents, &family, stored.revision)?;
-    if !lookup::was_active(revision) {
+    let has_run_with_other_secrets = |it: &proto::store::Revision| {
+        let original = documents.original_number(&family, revision.number);
+        lookup::was_active(it)
+            && documents.original_number(&family, it.number) == original
+            && uses(it) == uses(revision)
+    };
+    if !lookup::was_active(revision)
+        && !lookup::revisions(documents, &family).any(has_run_with_other_secrets)
+    {
         return Err(Refused::PinNeverActive(pin, revision.into()).into());
     }
     if !stored.uid.is_empty() && stable == 0 {

@@ -424,7 +424,7 @@ impl Start<'_> {
         }
         if revision.overlay.is_none() {
             tx.writes
-                .extend(stable_overlays_unchanged(documents, &revision.family));
+                .extend(stable_overlays_unchanged(documents, &revision));
         }
         Ok(revision)
     }

@@ -242,10 +242,11 @@ fn response(
     }
 }
 
-/// The active families that the overlay does not select. Empty for a removal.
+/// The active families that the overlay does not select. Empty for a removal and for a secret.
 fn excluded(documents: &Documents, overlay: &Overlay) -> Vec<String> {
     let is_excluded = |name: &&String| {
         !overlay.is_removal()
+            && !overlay.is_secret()
             && !documents.selects(overlay, name)
             && documents.stable_revision(name).is_some()
     };
@@ -362,6 +363,11 @@ pub(crate) async fn test(
     overlay: &str,
     revision: &store::Revision,
 ) -> (Vec<api::LeakTestResult>, Option<String>) {
+    // A key changes nothing that a test could see.
+    if otelconfig::add::secret::is_qualified(overlay) {
+        return (vec![], None);
+    }
+
     let results = leak_tests::run(cx, documents, revision).await;
     let own: Vec<_> = results
         .iter()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use fleet::usage::touched::{carried, is_even, touched};
 use fleet::usage::wiring::Wiring;
+use otelconfig::add::secret;
 use partition::control::config_map;
 use partition::{Candidate, merged_config};
 use proto::store;
@@ -29,10 +30,18 @@ pub(super) fn of_role<'a>(
         return Carried::new();
     }
 
-    let wiring = |role: &store::Role| {
-        Wiring::of(&merged_config(&config_map(&role.config)).unwrap_or_default())
-    };
     let before = stable.and_then(|it| it.roles.iter().find(|it| it.name == role.name));
-    let parts = touched(&before.map(wiring).unwrap_or_default(), &wiring(role));
+    let [old, new] =
+        [before, Some(role)].map(|it| it.map(|it| config_map(&it.config)).unwrap_or_default());
+    let mut unproven = merged_config(&old).unwrap_or_default();
+    // An exporter with a new key is as untested as a new one.
+    for replaced in secret::marked(&old).difference(&secret::marked(&new)) {
+        secret::remove_exporters(&mut unproven, &replaced.name);
+    }
+    let before = before.map(|_| Wiring::of(&unproven)).unwrap_or_default();
+    let parts = touched(
+        &before,
+        &Wiring::of(&merged_config(&new).unwrap_or_default()),
+    );
     uids.into_iter().zip(carried(&parts, &inflows)).collect()
 }

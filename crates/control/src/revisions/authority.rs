@@ -113,13 +113,15 @@ impl<'a> Change<'a> {
 
     /// A change to a family with the approvals and exemptions of this rollout.
     pub fn by(documents: &Documents, rollout: &store::Rollout, family: &'a str) -> Self {
+        // A restart changes no config.
+        let is_exempt = rollout.debt.is_some() || rollout.restart.is_some();
         Change {
             family,
             approvals: approvals_of_rollout(documents, rollout),
             exempt: Exempt {
                 returns: false,
-                freezes: rollout.debt.is_some() || is_urgent_masking(documents, rollout),
-                approvals: rollout.debt.is_some(),
+                freezes: is_exempt || is_urgent_masking(documents, rollout),
+                approvals: is_exempt,
                 // Only an overlay's rollout changes a family's overlays.
                 overlays: rollout.overlay.is_some(),
             },

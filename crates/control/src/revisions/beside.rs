@@ -1,4 +1,4 @@
-//! Masking does not wait for a family's open rollout. It runs beside it, and the open rollout waits.
+//! Masking and secrets do not wait for a family's open rollout. They run beside it, and the open rollout waits.
 //!
 //! The open rollout has divided the family between two revisions, so the overlay's rollout starts two children. One masks
 //! the stable revision. The other masks the open rollout's target, on the agents that run it. Each is an ordinary rollout
@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 
 use fleet::reasons::Waiting;
 use otelconfig::add::overlay::PREFIX;
+use otelconfig::add::secret;
 use partition::Candidate;
 use partition::control::Documents;
-use partition::control::overlays::version_in;
+use partition::control::overlays::{is_behind, version_in};
 use proto::store::{Rollout, RolloutState};
 
 use crate::documents::lookup;
@@ -24,7 +25,8 @@ pub(crate) fn is_allowed(documents: &Documents, parent: &Rollout) -> bool {
     let masks = spec
         .and_then(|it| it.sensitive.as_ref())
         .is_some_and(|it| it.masks);
-    masks && documents.node_before(FIRST_RELEASE).is_none()
+    (masks || secret::is_qualified(&parent.family))
+        && documents.node_before(FIRST_RELEASE).is_none()
 }
 
 /// Whether the children of `parent` can run beside this open rollout.
@@ -61,12 +63,10 @@ pub(crate) fn awaits_target(documents: &Documents, child: &Rollout) -> bool {
     else {
         return false;
     };
-    let version = |number| {
-        documents
-            .numbered(&child.family, number)
-            .map(|it| version_in(it, overlay))
-    };
-    !child.updates_target && version(open.to) != version(child.to)
+    let revision = |number| documents.numbered(&child.family, number);
+    let both = revision(open.to).zip(revision(child.to));
+    !child.updates_target
+        && both.is_some_and(|(target, own)| is_behind(target, overlay, version_in(own, overlay)))
 }
 
 /// Whether the revision that a child was composed from is no longer the one to mask.

@@ -1,4 +1,4 @@
-//! Composes the [defaults](super::defaults) and overlays into a family's revisions.
+//! Composes the [defaults](super::defaults), overlays and the versions of [secrets] into a family's revisions.
 //!
 //! A family keeps the overlays of its stable revision, and only an overlay's rollout changes those. A revision that has
 //! other overlays, because it is older, is composed again under a new number when its rollout starts.
@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
 use otelconfig::add::overlay::{Overlay, PREFIX};
+use otelconfig::add::secret;
 use otelconfig::add::telemetry::hides_counts;
 use otelconfig::family::Role;
 use otelconfig::read::redact::literal_secrets;
 use partition::control::overlays::leak_tests_to_store;
-use partition::control::overlays::{authored_hash, uses};
+use partition::control::overlays::{authored_hash, secrets_of, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::control::{policy_to_store, settings_to_store, variables};
 use partition::ledger::{now_ms, table};
@@ -21,7 +22,32 @@ use proto::api::{self, FindingKind};
 use proto::store::{self, OverlayUse, RevisionState};
 use state::ledger::unchanged;
 
-use super::{checks, defaults};
+use super::{checks, defaults, secrets};
+
+/// The overlays and the secrets of a composed revision.
+#[derive(Clone, Default, PartialEq)]
+pub(crate) struct Uses {
+    overlays: Vec<OverlayUse>,
+    secrets: Vec<OverlayUse>,
+}
+
+impl Uses {
+    pub(crate) fn of(revision: &store::Revision) -> Self {
+        Uses {
+            overlays: uses(revision).to_vec(),
+            secrets: secrets_of(revision).to_vec(),
+        }
+    }
+
+    fn composition(self, authored_hash: &[u8], original: u64) -> store::Composition {
+        store::Composition {
+            authored_hash: authored_hash.to_vec(),
+            original,
+            overlays: self.overlays,
+            secrets: self.secrets,
+        }
+    }
+}
 
 /// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
 fn required(documents: &Documents, family: &str, owner: &str, roles: &[Role]) -> Vec<OverlayUse> {
@@ -36,10 +62,19 @@ fn required(documents: &Documents, family: &str, owner: &str, roles: &[Role]) ->
         .collect()
 }
 
-/// A family without a stable revision gets the stable overlays, so those must not change while its rollout starts.
-pub(crate) fn stable_overlays_unchanged(documents: &Documents, family: &str) -> Vec<store::Write> {
-    let is_new = documents.stable_revision(family).is_none();
-    let heads = documents.overlays.iter().filter(|_| is_new);
+/// A family without a stable revision gets the stable overlays, and any family the current version of a secret that is new to
+/// it. So those must not change while its rollout starts.
+pub(crate) fn stable_overlays_unchanged(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Vec<store::Write> {
+    let is_new = documents.stable_revision(&revision.family).is_none();
+    let overlays = documents.overlays.iter().filter(|_| is_new);
+    let new_secrets = secrets_of(revision)
+        .iter()
+        .filter(|it| documents.adopted(&revision.family, &it.name) == 0);
+    let heads =
+        overlays.chain(new_secrets.filter_map(|it| documents.secrets.get_key_value(&it.name)));
     heads
         .map(|(name, it)| unchanged(table::OVERLAY, name.as_str(), it.version))
         .collect()
@@ -76,15 +111,15 @@ fn add_overlays(
     authored: &FamilySpec,
     spec: &FamilySpec,
 ) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
-    let overlays = required(documents, &spec.name, &spec.owner, &spec.roles);
-    let composed = composed(documents, spec, &overlays, None)?;
+    let stable = documents.stable_revision(&spec.name);
+    let uses = Uses {
+        overlays: required(documents, &spec.name, &spec.owner, &spec.roles),
+        secrets: secrets::versions(documents, stable, &spec.roles, spec.variables.as_ref()),
+    };
+    let composed = composed(documents, spec, &uses, None)?;
 
-    let is_extended = !overlays.is_empty() || spec.roles != authored.roles;
-    let composition = is_extended.then(|| store::Composition {
-        authored_hash: authored.revision_hash().as_bytes().to_vec(),
-        original: 0,
-        overlays,
-    });
+    let is_extended = uses != Uses::default() || spec.roles != authored.roles;
+    let composition = is_extended.then(|| uses.composition(authored.revision_hash().as_bytes(), 0));
     Ok((composed, composition))
 }
 
@@ -92,14 +127,14 @@ fn add_overlays(
 fn composed(
     documents: &Documents,
     spec: &FamilySpec,
-    overlays: &[OverlayUse],
+    uses: &Uses,
     unstored: Option<&Overlay>,
 ) -> Result<FamilySpec, ComposeError> {
     let load = |used: &OverlayUse| {
         let unstored = unstored.filter(|it| it.name == used.name).cloned();
         unstored.or_else(|| documents.overlay(&used.name, used.version))
     };
-    let loaded: Vec<_> = overlays
+    let loaded: Vec<_> = (uses.overlays)
         .iter()
         .filter_map(|it| Some((load(it)?, &it.exempt_roles)))
         .collect();
@@ -112,10 +147,12 @@ fn composed(
     if !defaults::are_supported(documents) {
         roles.iter_mut().for_each(|it| it.extras.0.clear());
     }
-    Ok(FamilySpec {
+    let mut composed = FamilySpec {
         roles,
         ..spec.clone()
-    })
+    };
+    secrets::mark(documents, &mut composed, &uses.secrets);
+    Ok(composed)
 }
 
 /// The revision hash of a composed manifest. Without overlays it is that of the manifest.
@@ -161,17 +198,46 @@ fn with_defaults_in(
     revision: &store::Revision,
     gains: &BTreeSet<&str>,
 ) -> Result<store::Revision, ComposeError> {
-    if revision.overlay.is_some() || documents.overlays.is_empty() && gains.is_empty() {
+    if revision.overlay.is_some()
+        || documents.overlays.is_empty() && documents.secrets.is_empty() && gains.is_empty()
+    {
         return Ok(revision.clone());
     }
 
     let family = documents.families.get(&revision.family);
     let owner = family.map_or("", |it| &it.value.owner);
-    let overlays = match arriving(documents, &revision.family) {
-        Some(composed) => uses(composed).to_vec(),
-        None => required(documents, &revision.family, owner, &roles(revision)),
+    let (arriving, roles) = (arriving(documents, &revision.family), roles(revision));
+    let held = arriving.or_else(|| documents.stable_revision(&revision.family));
+    let uses = Uses {
+        overlays: match arriving {
+            Some(composed) => uses(composed).to_vec(),
+            None => required(documents, &revision.family, owner, &roles),
+        },
+        secrets: secrets::versions(documents, held, &roles, variables::of(revision).as_ref()),
     };
-    with_overlays(documents, revision, overlays, None, gains)
+    with_overlays(documents, revision, uses, None, gains)
+}
+
+/// What a pin at this revision delivers: its own overlays, but the secrets that its family has now. The result may not be
+/// stored yet.
+pub(crate) fn with_current_secrets(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Result<store::Revision, ComposeError> {
+    let held = documents.stable_revision(&revision.family);
+    let uses = Uses {
+        secrets: secrets::versions(
+            documents,
+            held,
+            &roles(revision),
+            variables::of(revision).as_ref(),
+        ),
+        ..Uses::of(revision)
+    };
+    match uses == Uses::of(revision) {
+        true => Ok(revision.clone()),
+        false => with_overlays(documents, revision, uses, None, &BTreeSet::new()),
+    }
 }
 
 /// The revision that an overlay's rollout is delivering to this family. The family's own rollout can only start after it.
@@ -181,15 +247,24 @@ fn arriving<'d>(documents: &'d Documents, family: &str) -> Option<&'d store::Rev
     Some(&documents.revision(family, child.value.to)?.value)
 }
 
-/// A revision that agents run with another version of one overlay, or without it. The result may not be stored yet.
+/// A revision that agents run with another version of one overlay or secret, or without that overlay. The result may not be stored yet.
 pub fn with_version(
     documents: &Documents,
     stable: &store::Revision,
     name: &str,
     version: Option<(u64, &Overlay)>,
 ) -> Result<store::Revision, ComposeError> {
+    let mut next = Uses::of(stable);
+    if secret::is_qualified(name) {
+        let used = next.secrets.iter_mut().find(|it| it.name == name);
+        used.zip(version)
+            .into_iter()
+            .for_each(|(it, (number, _))| it.version = number);
+        return with_overlays(documents, stable, next, None, &BTreeSet::new());
+    }
+
     let name = name.strip_prefix(PREFIX).unwrap_or(name);
-    let mut overlays = uses(stable).to_vec();
+    let overlays = &mut next.overlays;
     overlays.retain(|it| it.name != name);
     overlays.extend(version.map(|(number, overlay)| {
         let mut next = use_of(overlay, number, &roles(stable));
@@ -211,7 +286,7 @@ pub fn with_version(
     with_overlays(
         documents,
         stable,
-        overlays,
+        next,
         version.map(|(_, overlay)| overlay),
         &BTreeSet::new(),
     )
@@ -221,7 +296,7 @@ pub fn with_version(
 fn with_overlays(
     documents: &Documents,
     revision: &store::Revision,
-    overlays: Vec<OverlayUse>,
+    uses: Uses,
     unstored: Option<&Overlay>,
     gains: &BTreeSet<&str>,
 ) -> Result<store::Revision, ComposeError> {
@@ -232,7 +307,7 @@ fn with_overlays(
         .matching(name, |it| it.original == original.number);
     let with_defaults = &defaults::having(revision) | gains;
     let is_same =
-        |it: &store::Revision| uses(it) == overlays && defaults::having(it) == with_defaults;
+        |it: &store::Revision| Uses::of(it) == uses && defaults::having(it) == with_defaults;
     if let Some(same) = stored.find(|it| is_same(&it.value)) {
         return Ok(store::Revision::clone(&same.value));
     }
@@ -240,7 +315,7 @@ fn with_overlays(
     let family = documents.families.get(name).map(|doc| doc.value.clone());
     let spec = spec_of(&family.unwrap_or_default(), original);
     let spec = defaults::of_revision(documents, spec, revision, gains);
-    let composed = composed(documents, &spec, &overlays, unstored)?;
+    let composed = composed(documents, &spec, &uses, unstored)?;
 
     let state = match is_draft(original) {
         true => RevisionState::Draft,
@@ -253,16 +328,12 @@ fn with_overlays(
             .next_back()
             .map_or(0, |it| it.number)
             + 1,
-        hash: hash(&composed, &overlays).as_bytes().to_vec(),
+        hash: hash(&composed, &uses.overlays).as_bytes().to_vec(),
         roles: composed.roles.iter().map(role_to_store).collect(),
         created_ms: now_ms(),
         state: state.into(),
         given: vec![],
-        composition: Some(store::Composition {
-            authored_hash: authored_hash(original).to_vec(),
-            original: original.number,
-            overlays,
-        }),
+        composition: Some(uses.composition(authored_hash(original), original.number)),
         ..original.clone()
     })
 }

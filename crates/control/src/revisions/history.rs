@@ -95,7 +95,8 @@ pub fn sync(documents: &Documents, source: &store::Source) -> (SyncState, Vec<Sy
     let heads = documents
         .families
         .values()
-        .chain(documents.overlays.values());
+        .chain(documents.overlays.values())
+        .chain(documents.secrets.values());
     let own = heads.filter(|doc| doc.value.source == source.name);
     let behind: Vec<_> = own.filter_map(|it| lag(documents, &it.value)).collect();
     let state = match behind.iter().map(SyncDetail::state).max() {

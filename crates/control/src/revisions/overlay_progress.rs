@@ -8,7 +8,8 @@ use fleet::reasons::Waiting;
 use fleet::rollout::State;
 use otelconfig::add::overlay::Overlay;
 use otelconfig::add::overlay::stages::{self, Status};
-use partition::control::overlays::version_in;
+use otelconfig::add::secret;
+use partition::control::overlays::{is_behind, version_in};
 use partition::control::{Documents, rollout_state};
 use prost::Message;
 use proto::api::LeakTestResult;
@@ -85,11 +86,12 @@ impl<'d> ParentProgress<'d> {
         {
             let family = OverlayFamily {
                 family: name.clone(),
-                had: self.documents.adopted(name, &self.parent.family),
+                had: self.had(name),
                 ..OverlayFamily::default()
             };
             let has_version = |it: &&store::Rollout| self.version_of(it) != 0;
-            let is_concerned = self.wanted(&family) != 0
+            let is_selected = |it: &Overlay| self.documents.selects(it, name);
+            let is_concerned = self.target.as_ref().is_some_and(is_selected)
                 || family.had != 0
                 || self.open.get(&**name).is_some_and(has_version);
             if is_concerned && self.status(&family) != Status::Gone {
@@ -97,6 +99,20 @@ impl<'d> ParentProgress<'d> {
             }
         }
         families
+    }
+
+    /// The version that a rollback would return the family to. A secret stays in every config that refers to it.
+    fn had(&self, family: &str) -> u64 {
+        let name = &self.parent.family;
+        let is_new_to_secret = || {
+            self.target
+                .as_ref()
+                .is_some_and(|it| it.is_secret() && self.documents.selects(it, family))
+        };
+        match self.documents.adopted(family, name) {
+            0 if is_new_to_secret() => self.documents.stable_number(name),
+            adopted => adopted,
+        }
     }
 
     /// Like [`Self::families`], for a parent that was read before the documents, and may not list its newest children.
@@ -116,6 +132,8 @@ impl<'d> ParentProgress<'d> {
         let version = match &self.target {
             _ if self.parent.roll_back.is_some() => family.had,
             Some(target) if self.documents.selects(target, &family.family) => self.parent.to,
+            // The family has stopped using the secret, so any version will do.
+            _ if secret::is_qualified(&self.parent.family) => self.parent.to,
             _ => 0,
         };
         let adopted = self.documents.adopted(&family.family, &self.parent.family);
@@ -254,14 +272,14 @@ impl<'d> ParentProgress<'d> {
         let open = self.open.get(family.family.as_str());
         let open = open.filter(|it| it.id != family.child);
 
+        let name = &self.parent.family;
+        let target = open.and_then(|it| self.documents.numbered(&it.family, it.to));
         match (base, stable) {
-            (Base::Stable, _) => {
-                stable.is_some_and(|it| version_in(it, &self.parent.family) != wanted)
-            }
-            (Base::Target, Some(_)) => open.is_some_and(|it| self.version_of(it) != wanted),
-            (Base::Target, None) => {
-                open.is_some_and(|it| !self.is_equivalent(self.version_of(it), wanted))
-            }
+            (Base::Stable, _) => stable.is_some_and(|it| is_behind(it, name, wanted)),
+            (Base::Target, Some(_)) => target.is_some_and(|it| is_behind(it, name, wanted)),
+            (Base::Target, None) => target.is_some_and(|it| {
+                is_behind(it, name, wanted) && !self.is_equivalent(version_in(it, name), wanted)
+            }),
         }
     }
 

@@ -21,10 +21,10 @@ pub fn demanded_now(documents: &Documents, rollout: &store::Rollout) -> u32 {
     losing.chain(awaited).fold(rollout.approvals, u32::max)
 }
 
-/// The approvals that a rollout still waits for. One that was started with `--break-glass` waits for none, and
+/// The approvals that a rollout still waits for. A restart and one that was started with `--break-glass` wait for none, and
 /// the approvals of an overlay cover its children.
 pub fn still_missing(documents: &Documents, rollout: &store::Rollout) -> Option<approval::Refused> {
-    if rollout.debt.is_some() || !rollout.parent.is_empty() {
+    if rollout.debt.is_some() || rollout.restart.is_some() || !rollout.parent.is_empty() {
         return None;
     }
     let revision = &documents.revision(&rollout.family, rollout.to)?.value;

@@ -365,15 +365,20 @@ fn count(
             format!("its family no longer has the role {}", owner.role),
         ));
     };
+    let is_stable = || {
+        let family = snapshot.family(&owner.family);
+        let role = family.and_then(|it| it.role(it.stable?, &target.role));
+        role.is_some_and(|it| it.delivers(delivery.hash))
+    };
     let has_target = delivery.hash == target.delivery
+        || target.is_stable && is_stable()
         || target.rows.contains(&delivery.hash)
         || target.changes_only_addons && !target.addons_of(row).any(|it| it.is_changed);
     if !has_target && !row.stopped {
         if let Some(pin) = pin::of(&snapshot.pins, &owner.family, row.uid.as_bytes(), row) {
-            return Some((
-                Cause::Pinned,
-                format!("it is pinned to revision {}", pin.revision.0),
-            ));
+            // A pin gets a secret's new version once the families have it.
+            let detail = format!("it is pinned to revision {}", pin.revision.0);
+            return Some((Cause::Pinned, detail)).filter(|_| !target.is_of_secret);
         }
         if row
             .last_full_report()

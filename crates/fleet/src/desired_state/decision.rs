@@ -172,3 +172,15 @@ impl Condition {
         }
     }
 }
+
+impl<S: AsRef<str>> Desired<S> {
+    /// Whether a wave is to restart the agent's collector. `offered_by` is the rollout that made its last offer.
+    pub fn is_restart(&self, snapshot: &super::Snapshot, offered_by: &str) -> bool {
+        let (Reason::Wave { rollout }, Some((family, _))) = (&self.reason, &self.owner) else {
+            return false;
+        };
+        let open = || snapshot.family(family.as_ref())?.rollout.as_ref();
+        rollout.as_ref() != offered_by
+            && open().is_some_and(|it| it.restarts && it.id == rollout.as_ref())
+    }
+}

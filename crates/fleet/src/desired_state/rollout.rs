@@ -21,6 +21,8 @@ pub struct SnapshotRollout {
     pub back: bool,
     /// It brings a masking overlay, or another version of one, and changes nothing else.
     pub masks: bool,
+    /// Its members already have the target, and each wave restarts their collectors.
+    pub restarts: bool,
     /// The targets of the rollouts that it has superseded. Its rollback returns their agents too.
     pub replaced: Vec<RevisionNumber>,
     /// While false, members that have the target keep it and no other member is offered it.

@@ -42,6 +42,8 @@ pub struct SnapshotPin {
     pub family: String,
     pub target: PinTarget,
     pub revision: RevisionNumber,
+    /// The same revision with earlier versions of its secrets.
+    pub earlier_forms: Vec<RevisionNumber>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

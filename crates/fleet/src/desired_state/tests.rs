@@ -61,6 +61,7 @@ fn family(name: &str, precedence: i64, selector: &str) -> SnapshotFamily {
 
 fn rollout() -> SnapshotRollout {
     SnapshotRollout {
+        restarts: false,
         id: "ro-1".into(),
         from: Some(RevisionNumber(1)),
         rollback_target: None,
@@ -491,6 +492,7 @@ fn a_rollout_takes_an_agent_from_another_family_only_if_listed_as_a_takeover() {
 /// Pins every agent of family web that has an `app` label.
 fn selecting(revision: u64) -> SnapshotPin {
     SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target: PinTarget::Selected(Selector::parse("app").unwrap()),
         revision: RevisionNumber(revision),
@@ -686,6 +688,7 @@ fn a_member_is_started_again_before_its_wave_opens() {
 #[test]
 fn a_rollback_overrules_a_selector_pin_but_not_a_pin_on_one_agent() {
     let pin = |target| SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target,
         revision: RevisionNumber(1),

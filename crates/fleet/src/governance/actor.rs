@@ -55,6 +55,9 @@ pub enum Act {
     /// Tokens of agents and operators.
     #[display("manage tokens")]
     ManageTokens,
+    /// The hosts, the owner and the sharing of an existing secret.
+    #[display("change where a secret may be used")]
+    ScopeSecrets,
     /// Nodes of the cluster, and what is kept where.
     #[display("change the cluster")]
     ManageCluster,
@@ -154,6 +157,7 @@ mod tests {
             (Act::Freeze, "approver admin"),
             (Act::BreakGlass, "admin"),
             (Act::ManageTokens, "admin"),
+            (Act::ScopeSecrets, "admin"),
             (Act::ManageCluster, "admin"),
         ];
         for (act, expected) in acts {

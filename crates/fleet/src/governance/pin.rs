@@ -112,6 +112,7 @@ mod tests {
         Pin {
             name: "legacy".into(),
             held: SnapshotPin {
+                earlier_forms: vec![],
                 family: "web".into(),
                 target: PinTarget::Selected(Selector::parse("env = lab").unwrap()),
                 revision: RevisionNumber(3),

@@ -8,6 +8,7 @@ fn hash(n: u8) -> Digest {
 
 fn situation(desired: u8, last: Option<(u8, State)>) -> Situation<'static> {
     Situation {
+        is_restart: false,
         desired: Some(hash(desired)),
         offerable: true,
         has_quota: true,

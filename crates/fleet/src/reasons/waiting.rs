@@ -1,5 +1,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
+use otelconfig::add::secret;
+
 use super::{aside, clause, count, count_verb, families, time};
 use crate::bucket::Bucket;
 
@@ -31,8 +33,10 @@ pub enum Waiting {
         "The revision lacks overlay {name}, which family {family} has, so it cannot take that family's agents"
     )]
     LacksOverlay { name: String, family: String },
+    /// `name` is that of an overlay, or `secret/NAME`.
     #[error(
-        "Waiting for overlay {name} to reach the family's agents. The rollout then goes on from here"
+        "Waiting for {} to reach the family's agents. The rollout then goes on from here",
+        name.strip_prefix(secret::PREFIX).map_or(format!("overlay {name}"), |it| format!("secret {it}"))
     )]
     Masking { name: String },
     #[error("Waiting for the overlay to reach the agents that rollout {name} has updated")]

@@ -50,10 +50,9 @@ pub fn from_files(
     }
     import.files[0] = Record::of(&import.config).written_into(&import.files[0]);
 
-    let secrets = otelconfig::read::redact::literal_secrets(&import.config).into_iter();
-    import.warnings.extend(secrets.map(|path| {
-        format!("{path} looks like a literal secret: use a reference such as ${{env:NAME}}")
-    }));
+    import
+        .warnings
+        .extend(super::keys::warnings(&import.config));
     let (agents, delivered): (Vec<_>, Vec<_>) = agents
         .iter()
         .filter_map(|it| {

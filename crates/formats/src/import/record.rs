@@ -11,7 +11,10 @@ use primitives::digest::Digest;
 const HEAD: &str = "# `muster families reimport` compares the source with these digests of what was imported. Keep them.";
 const LINE: &str = "# imported:";
 const LINE_BYTES_MAX: usize = 110;
-const DIGEST_DIGITS: usize = 8;
+pub(super) const DIGEST_DIGITS: usize = 8;
+
+/// The name of the digest of [`super::pods`]. That of every entry has a dot.
+const PODS: &str = "pods";
 
 /// The keys that lead to one entry of a config.
 pub(super) type Keys = Vec<String>;
@@ -77,6 +80,15 @@ impl Record {
             });
         let digests = BTreeMap::from_iter(pairs.map(|(name, it)| (name.to_owned(), it.to_owned())));
         (!digests.is_empty()).then_some(Record(digests))
+    }
+
+    pub fn pods(&self) -> Option<&String> {
+        self.0.get(PODS)
+    }
+
+    pub fn with_pods(mut self, digest: String) -> Record {
+        self.0.insert(PODS.to_owned(), digest);
+        self
     }
 
     /// Whether both have the same value for this entry, or both lack it.

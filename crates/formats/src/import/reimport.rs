@@ -14,6 +14,7 @@ use otelconfig::read::redact::redact;
 use otelconfig::value::{Path, Value};
 use proto::api::Manifest;
 
+use super::pods::PodLists;
 use super::record::{self, Keys, Record};
 use crate::pod_logs;
 use crate::recipe::family_file::FamilyFile;
@@ -83,7 +84,11 @@ pub fn compare<'m>(
         false => record::entries(config),
     };
     let (theirs, ours) = (visible(source), visible(&own));
-    let (source, own) = (Record::of(source), Record::of(&own));
+    let (mut source, own) = (Record::of(source), Record::of(&own));
+    // Only `muster connect` can bring a change of the pods into effect, so a new record keeps the old digest.
+    if let Some(digest) = imported.as_ref().and_then(Record::pods) {
+        source = source.with_pods(digest.clone());
+    }
 
     let mut changes = Vec::new();
     for keys in BTreeSet::from_iter(theirs.keys().chain(ours.keys())) {
@@ -132,6 +137,11 @@ fn find_role(file: &FamilyFile<'_>, family: &str, wanted: &str) -> Result<Path, 
 }
 
 impl Comparison<'_> {
+    /// Whether the family was connected with these lists. `None` if it has no record of any.
+    pub fn has_pods(&self, pods: &PodLists) -> Option<bool> {
+        self.source.pods().map(|it| pods.are_recorded_as(it))
+    }
+
     pub fn has_conflicts(&self) -> bool {
         self.changes
             .iter()

@@ -22,7 +22,7 @@ pub struct Question {
     /// The answer is itself a regular expression.
     #[serde(default)]
     regex: bool,
-    /// `${env:NAME}` and `${var:NAME}` in the answer are resolved.
+    /// `${env:NAME}`, `${var:NAME}` and `${secret:NAME}` in the answer are resolved.
     #[serde(default)]
     pub(super) references: bool,
 }

@@ -25,7 +25,8 @@ static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\{\{ *([\w-]+) *(?:\| *(\w+) *)?\}\}").expect("it is a constant")
 });
 static DOLLAR: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"\$(\{(?:env|var):[A-Za-z_][A-Za-z0-9_]*\})?").expect("it is a constant")
+    Regex::new(r"\$(\{(?:(?:env|var):[A-Za-z_][A-Za-z0-9_]*|secret:[a-z][a-z0-9-]*)\})?")
+        .expect("it is a constant")
 });
 
 pub(super) struct Answer {

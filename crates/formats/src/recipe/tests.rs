@@ -89,7 +89,10 @@ fn answered(recipe: &Recipe) -> Piece {
         ("text", "ping"),
         ("target", "localhost:9100"),
     ]);
-    let open = recipe.questions.iter().filter(|it| it.default.is_none());
+    let open = recipe
+        .questions
+        .iter()
+        .filter(|it| it.default.is_none() || it.key == "key_env");
     let answers = Vec::from_iter(open.map(|it| (it.key.as_str(), required[it.key.as_str()])));
     fill(&recipe.id, &answers).unwrap()
 }

@@ -39,6 +39,7 @@ pub enum File {
     Connection,
     Durability,
     Overlays,
+    Secrets,
 }
 
 /// Some of a role's add-ons, by their positions in order of name.
@@ -63,6 +64,7 @@ impl File {
             File::Connection => ".connection.yaml",
             File::Durability => ".durability.yaml",
             File::Overlays => ".overlays.yaml",
+            File::Secrets => ".secrets.yaml",
         }
     }
 }

@@ -9,6 +9,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use crate::add::secret;
 use crate::add::sensitive::{Pattern, Rules, Sensitive, branch};
 use crate::family::ConfigMap;
 use crate::family::ability::{Abilities, Extras};
@@ -31,10 +32,10 @@ pub const NEEDS: &str = "# Needs collector ";
 /// Before an overlay's name wherever a family's name is accepted. No family's name has a slash.
 pub const PREFIX: &str = "overlay/";
 
-/// One version of an overlay.
+/// One version of an overlay. That of a secret has only `name` and `secret_id`.
 #[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Overlay {
-    /// Without [`PREFIX`].
+    /// Without [`PREFIX`], but with [`secret::PREFIX`].
     pub name: String,
     /// Globs. Empty in the version that removes the overlay.
     pub families: Vec<String>,
@@ -58,6 +59,9 @@ pub struct Overlay {
     /// By signal, the share of items that it drops on purpose, in thousandths of a percent. The empty name stands for every
     /// signal. It changes no config.
     pub may_drop: BTreeMap<String, u32>,
+    /// See [`secret::Version::id`]. Empty for any other overlay.
+    #[serde(default)]
+    pub secret_id: String,
 }
 
 /// Where a component goes.
@@ -73,7 +77,10 @@ pub struct Insertion {
 
 /// The name under which an overlay's versions and rollouts are stored.
 pub fn qualified(name: &str) -> String {
-    format!("{PREFIX}{}", name.strip_prefix(PREFIX).unwrap_or(name))
+    match secret::is_qualified(name) {
+        true => name.to_owned(),
+        false => format!("{PREFIX}{}", name.strip_prefix(PREFIX).unwrap_or(name)),
+    }
 }
 
 /// The oldest collector that the overlays of a config support.
@@ -84,9 +91,9 @@ pub fn min_version(config: &ConfigMap) -> Option<Version> {
         .max()
 }
 
-/// Whether a key of a config map names the overlays of the role, or of one of its add-ons.
+/// Whether a key of a config map names the overlays or the secrets of the role, or of one of its add-ons.
 pub fn is_file(key: &str) -> bool {
-    key == FILE || crate::add::addon::File::Overlays.is(key)
+    key == FILE || crate::add::addon::File::Overlays.is(key) || secret::is_marker(key)
 }
 
 impl Extras {
@@ -105,7 +112,11 @@ impl Extras {
 
 impl Overlay {
     pub fn is_removal(&self) -> bool {
-        self.families.is_empty()
+        self.families.is_empty() && !self.is_secret()
+    }
+
+    pub fn is_secret(&self) -> bool {
+        !self.secret_id.is_empty()
     }
 
     /// `sensitive`, if its action is `mask`.
@@ -294,6 +305,10 @@ impl Overlay {
             .map(|it| it.oldest_matchers)
             .filter(|it| *it != 0);
         all.extend(matchers.map(|it| format!("matchers {it}").into()));
+        all.extend(
+            self.is_secret()
+                .then(|| format!("secret {}", self.secret_id).into()),
+        );
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use primitives::wording::first_few;
 
 pub use mask::Mask;
+pub(crate) use references::placeholders;
 pub use references::{BadReference, Reference, is_name, may_refer, references, substitute};
 pub use secrets::Secrets;
 

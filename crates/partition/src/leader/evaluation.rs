@@ -224,6 +224,7 @@ impl Partition {
             may_ask_full: &|| self.core().may_ask_full(self.monotonic_ms()),
             config: &|delivery| self.config_of(delivery),
             desired_config: &|desired| desired_config(&self.control.read(), desired),
+            offered: &|delivered| delivered.offered(&self.secret_values()),
             re_offers: &|family| re_offering.contains(family),
             reserve_quota: &reserve,
             queues: self,
@@ -270,7 +271,12 @@ impl Partition {
     pub(crate) fn secrets(&self, snapshot: &Snapshot, agent: &store::Agent, text: Text) -> Mask {
         // Finding a revision's secrets for the first time is slow, so the documents are unlocked first.
         let revisions = masks::known_to(&self.control.read(), snapshot, agent, text);
-        masks::of_revisions(&revisions, text)
+        masks::of_revisions(&revisions, text).with_stored(self.secret_values().fingerprints())
+    }
+
+    /// A copy, so that the documents are not locked while a config is filled in.
+    pub(super) fn secret_values(&self) -> state::control::secrets::Values {
+        self.control.read().secret_values.clone()
     }
 
     pub(super) fn config_of(&self, delivery: &store::Delivery) -> Option<Arc<Delivered>> {

@@ -48,6 +48,7 @@ impl Partition {
             )
         };
         let secrets = masks::of_revisions(&revisions.unwrap_or_default(), Text::Error);
+        let secrets = secrets.with_stored(self.secret_values().fingerprints());
         let patterns = masks::finder(patterns);
         // When a backend fails, all agents log the same, so each text is masked once.
         let mut shared = BTreeMap::new();

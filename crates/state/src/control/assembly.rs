@@ -5,9 +5,11 @@
 //!
 //! 1. Reading the manifest (`manifest::parse`) adds the files of `localConfig`, `collector`, `follows`, `durability` and
 //!    `telemetry`.
-//! 2. Composing the revision (`compose_spec` in `control`) adds the defaults, and then the overlays with masking last.
+//! 2. Composing the revision (`compose_spec` in `control`) adds the defaults, the overlays with masking last, and the
+//!    markers of the secrets.
 //!
-//! [`assemble`] chooses among those files and renders them. The Supervisor merges the result in the order of the names.
+//! [`assemble`] chooses among those files and renders them. The values of [secrets](super::secrets) are put in only as an
+//! offer leaves. The Supervisor merges the result in the order of the names.
 
 use otelconfig::add::addon;
 use otelconfig::add::variables::Values;

@@ -780,6 +780,7 @@ pub fn pin(stored: &store::Pin) -> Option<Pin> {
         created_ms: _,
         ended: _,
         predecessors: _,
+        earlier_forms,
     } = stored;
     let target = match uid.as_slice() {
         [] => PinTarget::Selected(Selector::parse(selector).ok()?),
@@ -791,6 +792,7 @@ pub fn pin(stored: &store::Pin) -> Option<Pin> {
             family: family.clone(),
             target,
             revision: RevisionNumber(*revision),
+            earlier_forms: earlier_forms.iter().copied().map(RevisionNumber).collect(),
         },
         reason: reason.clone(),
         owner: owner.clone(),

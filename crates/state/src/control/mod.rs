@@ -11,6 +11,7 @@ pub mod operators;
 pub mod overlays;
 mod own_metrics;
 mod plans;
+pub mod secrets;
 mod snapshot;
 pub mod storage;
 pub mod tokens;
@@ -62,6 +63,9 @@ pub struct Documents {
     pub families: BTreeMap<String, Doc<store::Family>>,
     /// By `overlay/NAME`. See [`overlays`].
     pub overlays: BTreeMap<String, Doc<store::Family>>,
+    /// By `secret/NAME`. See [`secrets`].
+    pub secrets: BTreeMap<String, Doc<store::Family>>,
+    pub secret_values: secrets::Values,
     /// Fleet-wide policies, by name.
     pub policies: BTreeMap<String, Doc<store::FleetPolicy>>,
     /// By family and number.
@@ -75,7 +79,7 @@ pub struct Documents {
     /// By name.
     pub tokens: BTreeMap<String, Doc<store::Token>>,
     /// The same tokens, by secret.
-    pub secrets: tokens::Index,
+    pub token_index: tokens::Index,
     /// By the name of their token.
     pub enrolments: BTreeMap<String, Doc<store::Enrolment>>,
     /// By family, which need not exist yet.
@@ -140,6 +144,7 @@ pub const TABLES: &[u8] = &[
     table::IDENTITY,
     table::REGION,
     table::OVERLAY,
+    table::SECRET_VALUE,
     table::POLICY,
     table::STORAGE,
 ];
@@ -177,6 +182,12 @@ impl Documents {
             }
             return;
         }
+        if table == table::SECRET_VALUE {
+            if let Some((name, number)) = revision_of_key(key) {
+                self.secret_values.take(name, number, document);
+            }
+            return;
+        }
         if table == table::NODE {
             if let Ok(id) = key.try_into() {
                 set(&mut self.nodes, u64::from_be_bytes(id), document);
@@ -204,6 +215,9 @@ impl Documents {
             table::STORAGE if name == storage::SWITCH_KEY => {
                 self.switch_version = document.map_or(0, |it| it.0)
             }
+            table::OVERLAY if otelconfig::add::secret::is_qualified(&name) => {
+                set(&mut self.secrets, name, document)
+            }
             table::OVERLAY => set(&mut self.overlays, name, document),
             table::POLICY => set(&mut self.policies, name, document),
             table::PLAN => set(&mut self.plans, name, document),
@@ -213,7 +227,7 @@ impl Documents {
                 let old = self.tokens.get(&name).map(|token| token.value.clone());
                 set(&mut self.tokens, name.clone(), document);
                 let new = self.tokens.get(&name).map(|token| &token.value);
-                self.secrets.replace(old.as_deref(), new);
+                self.token_index.replace(old.as_deref(), new);
             }
             table::ENROLMENT => set(&mut self.enrolments, name, document),
             table::ACCEPTED_TOKENS => set(&mut self.accepted_tokens, name, document),
@@ -312,10 +326,10 @@ impl Documents {
         self.rollouts.matching(family, |_| true).rev()
     }
 
-    /// The newest completed rollout of a family or an overlay.
+    /// The newest completed rollout of a family or an overlay, apart from restarts.
     pub fn last_completed(&self, family: &str) -> Option<&RolloutSummary> {
         let mut all = self.rollouts.summaries_of(family);
-        let newest = all.rfind(|it| it.is_completed() && !it.updates_target)?;
+        let newest = all.rfind(|it| it.is_completed() && !it.updates_target && !it.is_restart)?;
 
         // A rollout completes after the children that it has waited for, although their IDs are newer.
         let child = newest.is_beside.then(|| self.rollouts.get(&newest.id));
@@ -428,7 +442,7 @@ impl Documents {
             let mut rollouts = self.rollouts.summaries_of(&pin.family);
             rollouts.any(|rollout| {
                 let since = rollout.started_ms > pin.until_ms;
-                since && rollout.is_completed()
+                since && rollout.is_completed() && !rollout.is_restart
             })
         };
         pin.ended && pin.uid.is_empty() && held_back && !completed()

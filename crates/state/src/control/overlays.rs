@@ -3,6 +3,7 @@
 //! An overlay is stored like a family named `overlay/NAME`, so that approvals, previews and rollouts need no second form.
 
 use otelconfig::add::overlay::{Insertion, Overlay, PREFIX, qualified};
+use otelconfig::add::secret;
 use otelconfig::add::sensitive::{Pattern, Rules, Sensitive};
 use otelconfig::judge::exception::Exception;
 use otelconfig::judge::leak_test::LeakTest;
@@ -14,9 +15,11 @@ use proto::store;
 use super::{Documents, convert};
 
 impl Documents {
-    /// The document with the stable and latest numbers of a family, or of `overlay/NAME`.
+    /// The document with the stable and latest numbers of a family, of `overlay/NAME` or of `secret/NAME`.
     pub fn head(&self, name: &str) -> Option<&super::Doc<store::Family>> {
-        self.families.get(name).or_else(|| self.overlays.get(name))
+        [&self.families, &self.overlays, &self.secrets]
+            .into_iter()
+            .find_map(|it| it.get(name))
     }
 
     /// One version of an overlay, whose name may have the prefix. Version 0 means none.
@@ -24,8 +27,12 @@ impl Documents {
         overlay(&self.revisions.get(&(qualified(name), version))?.value)
     }
 
-    /// Whether the overlay selects this stored family.
+    /// Whether the overlay selects this stored family. A secret selects those that run it, or are about to.
     pub fn selects(&self, overlay: &Overlay, family: &str) -> bool {
+        if overlay.is_secret() {
+            let mut current = self.current_revisions(family);
+            return current.any(|it| version_in(it, &overlay.name) != 0);
+        }
         let owner = self.families.get(family).map_or("", |it| &it.value.owner);
         overlay.selects(family, owner)
     }
@@ -113,6 +120,7 @@ impl Documents {
                 exceptions: _,
                 tolerance_ppm: _,
                 may_drop: _,
+                secret_id,
             } = stored.overlay.as_ref()?;
             Some((
                 families,
@@ -125,6 +133,7 @@ impl Documents {
                 stored.approvals,
                 &stored.tests,
                 config,
+                secret_id,
             ))
         };
         one == other || content(one).is_some_and(|it| content(other) == Some(it))
@@ -182,13 +191,25 @@ pub fn uses(revision: &store::Revision) -> &[store::OverlayUse] {
     revision.composition.as_ref().map_or(&[], |it| &it.overlays)
 }
 
-/// 0 if the revision lacks the overlay, whose name may have the prefix.
+/// The secrets that a revision uses, by name.
+pub fn secrets_of(revision: &store::Revision) -> &[store::OverlayUse] {
+    revision.composition.as_ref().map_or(&[], |it| &it.secrets)
+}
+
+/// 0 if the revision lacks the overlay, whose name may have the prefix, or does not use `secret/NAME`.
 pub fn version_in(revision: &store::Revision, overlay: &str) -> u64 {
     let name = overlay.strip_prefix(PREFIX).unwrap_or(overlay);
     uses(revision)
         .iter()
+        .chain(secrets_of(revision))
         .find(|it| it.name == name)
         .map_or(0, |it| it.version)
+}
+
+/// Whether a rollout of this version of an overlay would change the revision. One that does not use a secret needs no version.
+pub fn is_behind(revision: &store::Revision, overlay: &str, wanted: u64) -> bool {
+    let has = version_in(revision, overlay);
+    has != wanted && !(has == 0 && secret::is_qualified(overlay))
 }
 
 /// `None` for a family's revision.
@@ -203,7 +224,10 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
         })
     };
     Some(Overlay {
-        name: version.family.strip_prefix(PREFIX)?.to_owned(),
+        name: match secret::is_qualified(&version.family) {
+            true => version.family.clone(),
+            false => version.family.strip_prefix(PREFIX)?.to_owned(),
+        },
         families: spec.families,
         exclude: spec.exclude,
         owners: spec.owners,
@@ -221,6 +245,7 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
         exceptions: exceptions(&spec.exceptions),
         tolerance_ppm: spec.tolerance_ppm,
         may_drop: spec.may_drop,
+        secret_id: spec.secret_id,
     })
 }
 
@@ -323,6 +348,7 @@ pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
             exceptions: exceptions_to_store(&overlay.exceptions),
             tolerance_ppm: overlay.tolerance_ppm,
             may_drop: overlay.may_drop.clone(),
+            secret_id: overlay.secret_id.clone(),
         }),
         ..store::Revision::default()
     }

@@ -94,6 +94,7 @@ fn assemble(
                 family: pin.family.clone(),
                 target: PinTarget::Agent(uid.as_slice().try_into().ok()?),
                 revision: RevisionNumber(pin.revision),
+                earlier_forms: vec![],
             })
         })
     });
@@ -194,6 +195,7 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
             // Masking a rollout's target does not prove it.
             let rollouts = documents.rollouts.summaries_of(&stored.name).rev();
             let since = rollouts
+                .filter(|r| !r.is_restart)
                 .take_while(|r| !r.is_completed() || r.is_beside)
                 .filter(|r| !r.is_completed() || r.updates_target);
             since
@@ -222,7 +224,8 @@ fn needed_revisions(
     let pinned = documents.pins.values().map(|pin| &pin.value);
     let pinned = pinned
         .filter(|pin| !pin.ended && pin.family == stored.name)
-        .map(|pin| RevisionNumber::stored(pin.revision));
+        .flat_map(|pin| pin.earlier_forms.iter().chain([&pin.revision]))
+        .map(|number| RevisionNumber::stored(*number));
     let mut revisions: BTreeMap<_, _> = needed
         .into_iter()
         .chain(pinned)
@@ -403,6 +406,7 @@ fn snapshot_rollout(documents: &Documents, stored: &store::Rollout) -> SnapshotR
         to: RevisionNumber(stored.to),
         back: stored.back,
         masks: brings_masking(documents, stored),
+        restarts: stored.restart.is_some(),
         replaced: (stored.replaced.iter().map(|it| RevisionNumber(it.to))).collect(),
         running: stored.state() == RolloutState::Running
             && documents.rollouts.beside(stored).next().is_none(),

@@ -137,7 +137,7 @@ pub fn unmigrated(documents: &Documents) -> impl Iterator<Item = (&str, u64)> {
     let families = documents
         .revisions
         .names()
-        .filter(|it| !it.starts_with(PREFIX));
+        .filter(|it| !it.starts_with(PREFIX) && !otelconfig::add::secret::is_qualified(it));
     families.flat_map(|name| {
         let old = documents
             .revisions

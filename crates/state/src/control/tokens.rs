@@ -179,7 +179,7 @@ mod tests {
         let mut store = |token: &Token, now_ms| {
             let bytes = prost::Message::encode_to_vec(token);
             documents.take(crate::ledger::table::TOKEN, b"name", Some((1, bytes)));
-            [1, 2].map(|hash| documents.secrets.find(&[hash], now_ms).is_some())
+            [1, 2].map(|hash| documents.token_index.find(&[hash], now_ms).is_some())
         };
         assert_eq!(store(&token(), 500), [true, false]);
         let rotated = rotate(&token(), &[2], 50, None, 500).unwrap();
@@ -190,7 +190,7 @@ mod tests {
             ..rotated
         };
         assert_eq!(store(&revoked, 520), [false, false]);
-        assert!(documents.secrets.0.is_empty());
+        assert!(documents.token_index.0.is_empty());
     }
 
     #[test]

@@ -186,6 +186,7 @@ impl Template {
                 file.body = proto::yaml::to_yaml(&substitute(document, values));
             }
         }
+        otelconfig::add::secret::unmark_unused(&mut config);
         config
     }
 }

@@ -92,7 +92,7 @@ pub mod table {
     pub const NOTIFIER: u8 = 41;
     /// `store::Enrolment` by the name of its token.
     pub const ENROLMENT: u8 = 42;
-    /// `store::Family` of an overlay, by `overlay/NAME`.
+    /// `store::Family` of an overlay or a secret, by `overlay/NAME` or `secret/NAME`.
     pub const OVERLAY: u8 = 43;
     /// `store::FleetPolicy` by name.
     pub const POLICY: u8 = 44;
@@ -102,6 +102,8 @@ pub mod table {
     pub const STORAGE: u8 = 46;
     /// `store::IncidentExplanation` by overlay, 0, start, kind.
     pub const INCIDENT_EXPLANATION: u8 = 47;
+    /// `store::SecretValue` by `secret/NAME`, 0, version.
+    pub const SECRET_VALUE: u8 = 48;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
     /// `store::AcceptedTokens` by the name of their family.

@@ -90,6 +90,7 @@ pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> SnapshotRollout {
     let going_back = draw.one_in(3);
     let rolls_back = going_back && !draw.one_in(3);
     SnapshotRollout {
+        restarts: false,
         id: id.into(),
         from: (!draw.one_in(4)).then_some(RevisionNumber(1)),
         rollback_target: draw.one_in(4).then_some(RevisionNumber(1)),
@@ -128,6 +129,7 @@ pub(crate) fn snapshot(draw: &mut Draw) -> Snapshot {
     web.rollout = (!draw.one_in(8)).then(|| rollout_of(draw, ID));
     db.rollout = draw.one_in(2).then(|| rollout_of(draw, OTHER_ID));
     let pin = |target| SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target,
         revision: RevisionNumber(1),

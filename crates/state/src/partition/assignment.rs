@@ -130,6 +130,7 @@ mod tests {
             revisions: BTreeMap::from([(RevisionNumber(1), vec![role])]),
             owner_change: OwnerChange::Ask,
             rollout: Some(SnapshotRollout {
+                restarts: false,
                 id: rollout.into(),
                 from: None,
                 rollback_target: None,

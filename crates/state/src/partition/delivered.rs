@@ -1,7 +1,9 @@
 //! One shared object for each delivery, so that a wave assembles, hashes, parses and copies its config once.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use otelconfig::add::secret;
 use otelconfig::family::{ConfigFile, ConfigMap, delivery_hash};
 use otelconfig::value::Value;
 use primitives::digest::Digest;
@@ -9,6 +11,7 @@ use primitives::memo::Memo;
 use proto::opamp::{AgentConfigMap, AgentConfigObject};
 
 use super::merged_config;
+use crate::control::secrets;
 
 /// The deliveries that were used lately, weighted by their bytes.
 static RECENT: Memo<Arc<Delivered>> = Memo::new(16 << 20);
@@ -19,19 +22,20 @@ static MERGED: Memo<Option<Arc<Value>>> = Memo::new(2 << 20);
 
 const WEIGHT_MIN: usize = 1 << 10;
 
-/// The files of a delivery.
-#[derive(Debug)]
+/// The files of a delivery. They refer to its secrets, whose values only [`Delivered::offered`] has.
 pub struct Delivered {
     pub files: ConfigMap,
     /// The [`delivery_hash`] of the files.
     pub hash: Digest,
-    offered: OnceLock<AgentConfigMap>,
+    secrets: BTreeSet<secret::Version>,
+    offered: OnceLock<Option<AgentConfigMap>>,
 }
 
 impl Delivered {
     pub fn new(files: ConfigMap) -> Arc<Self> {
         Arc::new(Delivered {
             hash: delivery_hash(&files),
+            secrets: secret::marked(&files),
             files,
             offered: OnceLock::new(),
         })
@@ -61,18 +65,28 @@ impl Delivered {
         WEIGHT_MIN.max(self.files.values().map(|it| it.body.len()).sum())
     }
 
-    /// The files as OpAMP carries them. All offers share the bodies.
-    pub fn offered(&self) -> AgentConfigMap {
-        let object = |(name, file): (&String, &ConfigFile)| {
+    /// The files as OpAMP carries them. All offers share the bodies. `None` if it has a secret that is retired.
+    pub fn offered(&self, values: &secrets::Values) -> Option<AgentConfigMap> {
+        if !self
+            .secrets
+            .iter()
+            .all(|it| values.has(&it.name, it.number))
+        {
+            return None;
+        }
+
+        let object = |(name, file): (String, ConfigFile)| {
             let object = AgentConfigObject {
-                body: file.body.clone().into_bytes().into(),
-                content_type: file.content_type.clone(),
+                body: file.body.into_bytes().into(),
+                content_type: file.content_type,
                 role: String::new(),
             };
-            (name.clone(), object)
+            (name, object)
         };
-        let convert = || AgentConfigMap {
-            config_map: self.files.iter().map(object).collect(),
+        let convert = || {
+            let files = secrets::filled(values, &self.secrets, &self.files)?;
+            let config_map = files.into_iter().map(object).collect();
+            Some(AgentConfigMap { config_map })
         };
         self.offered.get_or_init(convert).clone()
     }
@@ -97,7 +111,11 @@ mod tests {
         let first = Delivered::shared(hash, || Some(config)).unwrap();
         let second = Delivered::shared(hash, || None).unwrap();
 
-        let body = |it: &Delivered| it.offered().config_map[""].body.as_ptr();
+        let body = |it: &Delivered| {
+            it.offered(&Default::default()).unwrap().config_map[""]
+                .body
+                .as_ptr()
+        };
         assert_eq!(body(&first), body(&second));
     }
 

@@ -116,6 +116,8 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, snapshot: &Snapshot) -> 
         changes_owner: changes_owner(row.owner(), desired),
         has_quota: true,
         proves_not_received: false,
+        is_restart: (row.delivery.as_ref())
+            .is_some_and(|it| desired.is_restart(snapshot, &it.rollout)),
     }
 }
 

@@ -215,7 +215,7 @@ fn shared(
         return Ok(effective);
     }
     // A result without the mask must not be reused for an agent that has one.
-    let masked = [u8::from(!agent.mask.is_empty())];
+    let masked = [agent.mask.cache_key()];
     let key = own_texts::with_placeholders(text, agent.own)
         .map(|text| Digest::of("muster.reported.v1", &[text.as_bytes(), &masked]));
     let (redacted, write) = match key.and_then(|key| cache.redacted(&key)) {
@@ -276,9 +276,12 @@ fn by_template(
 }
 
 fn redacted_config(config: &Value, mask: &Mask) -> Value {
-    let mut config = otelconfig::read::redact::redact(config);
-    mask.hide_in_config(&mut config);
-    config
+    // The mask goes first, because it would not know a value of which redaction has hidden a part.
+    let mut config = std::borrow::Cow::Borrowed(config);
+    if !mask.is_empty() {
+        mask.hide_in_config(config.to_mut());
+    }
+    otelconfig::read::redact::redact(&config)
 }
 
 fn without_secrets(
@@ -290,8 +293,9 @@ fn without_secrets(
         let config = reader.parsed.insert(config);
         return Ok((proto::yaml::to_yaml(&redacted_config(config, mask)), size));
     }
-    let mut text = redact_text(text);
+    let mut text = text.to_owned();
     mask.hide_in_text(&mut text);
+    let text = redact_text(&text);
     // Hiding a secret can remove the syntax error.
     let (_, size) = reader.read(&text)?.unwrap_or_default();
     Ok((text, size))

@@ -1,5 +1,6 @@
 //! Hides known secrets in the errors of a report, before any of it is stored, audited or logged.
 
+use otelconfig::add::secret::VALUE_BYTES_MAX;
 use otelconfig::add::variables::Mask;
 use proto::opamp::{AgentToServer, ComponentHealth};
 
@@ -15,15 +16,23 @@ pub(super) fn without_secrets(
     let mut message = message.clone();
     for error in errors(&mut message) {
         // Longer than what is stored, so that the final cut does not leave the start of a secret.
-        *error = cut(&without_log_noise(error), 2 * ERROR_BYTES_MAX);
+        *error = cut(&without_log_noise(error), ERROR_BYTES_MAX + VALUE_BYTES_MAX);
         mask.hide_in_text(error);
     }
     Some(message)
 }
 
+/// A collector's own statuses, such as `StatusOK`, come with most reports and need no mask.
+fn is_free_text(status: &str) -> bool {
+    let word = status.strip_prefix("Status");
+    !status.is_empty() && !word.is_some_and(|it| it.bytes().all(|it| it.is_ascii_alphabetic()))
+}
+
 fn has_errors(message: &AgentToServer) -> bool {
     fn has_error(health: &ComponentHealth) -> bool {
-        !health.last_error.is_empty() || health.component_health_map.values().any(has_error)
+        !health.last_error.is_empty()
+            || is_free_text(&health.status)
+            || health.component_health_map.values().any(has_error)
     }
     let status = message.remote_config_status.as_ref();
     status.is_some_and(|it| !it.error_message.is_empty())
@@ -46,6 +55,7 @@ fn errors(message: &mut AgentToServer) -> Vec<&mut String> {
     let mut unvisited = Vec::from_iter(&mut message.health);
     while let Some(health) = unvisited.pop() {
         all.push(&mut health.last_error);
+        all.extend(Some(&mut health.status).filter(|it| is_free_text(it)));
         unvisited.extend(health.component_health_map.values_mut());
     }
     all

@@ -100,7 +100,9 @@ impl<'a> StatusScan<'a> {
             refusal: due.and_then(|hash| row.refusal(hash)),
             target,
             goal,
-            offer: case.scan.last_offer(row),
+            // A member of a restart has had the target all along.
+            offer: (case.scan.last_offer(row))
+                .filter(|_| case.was_offered || case.scan.rollout.restart.is_none()),
             report: case.report(),
         }
     }

@@ -1,5 +1,6 @@
 # Logs a count of what it receives. Replace the debug exporter with the one for your backend,
-# and give it a sending_queue like that of agent.yaml.
+# and give it a sending_queue like that of agent.yaml. For its key, write ${secret:NAME}, or
+# ${file:/etc/backend/key} for the entry `key` of the chart's gateway.backendSecret.
 receivers:
   otlp:
     protocols:

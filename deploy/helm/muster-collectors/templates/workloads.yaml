@@ -19,6 +19,10 @@
 {{- range $values.extraVolumeMounts }}
 {{- if eq (trimSuffix "/" .mountPath) "/var/log/pods" }}{{ $mountsLogs = false }}{{ $readsLogs = true }}{{ end }}
 {{- end }}
+{{- $mountsBackend := or $values.backendSecret (eq $role "gateway") }}
+{{- range $values.extraVolumeMounts }}
+{{- if eq (trimSuffix "/" .mountPath) "/etc/backend" }}{{ $mountsBackend = false }}{{ end }}
+{{- end }}
 {{- $image := printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default (include "collectors.version" $)) }}
 {{- $architecture = $.Values.image.architecture | default $architecture }}
 {{- $platform := dict "kubernetes.io/os" "linux" }}
@@ -241,6 +245,9 @@ spec:
             {{- if $.Values.muster.caSecret }}
             - {name: muster-ca, mountPath: /etc/muster, readOnly: true}
             {{- end }}
+            {{- if $mountsBackend }}
+            - {name: muster-backend, mountPath: /etc/backend, readOnly: true}
+            {{- end }}
             {{- with $values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -265,6 +272,12 @@ spec:
           secret:
             secretName: {{ quote . }}
             items: [{key: ca.crt, path: ca.crt}]
+        {{- end }}
+        {{- if $mountsBackend }}
+        - name: muster-backend
+          secret:
+            secretName: {{ $values.backendSecret | default (printf "%s-backend" $name) | quote }}
+            optional: {{ not $values.backendSecret }}
         {{- end }}
         {{- with $values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

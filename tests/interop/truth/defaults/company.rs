@@ -58,18 +58,31 @@ impl Host {
     pub fn config(&self) -> String {
         std::fs::read_to_string(self.directory.join("storage/effective.yaml")).unwrap()
     }
+
+    /// Starts a stopped host.
+    pub fn resume(&mut self) {
+        // The Supervisor writes this file again. The old one would turn own metrics on during the bootstrap.
+        std::fs::remove_file(self.directory.join("storage/effective.yaml")).unwrap();
+        self.supervisor.allow_own_metrics_once_configured();
+        self.supervisor.again();
+    }
 }
 
 impl Company {
     /// With a hand-written family that is not applied yet, and no host.
     pub fn new() -> Self {
+        Self::with_keys(vec![KEY.into()])
+    }
+
+    /// As [`Company::new`], with a backend that accepts these keys.
+    pub fn with_keys(keys: Vec<String>) -> Self {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()
             .unwrap();
         let ledger = Arc::new(Ledger::new());
-        let backend = Backend::start("vendor", vec![KEY.into()], &runtime, ledger.clone());
+        let backend = Backend::start("vendor", keys, &runtime, ledger.clone());
 
         // Each host has its own port for Prometheus, because all of them run on this machine.
         let config = json!({

@@ -25,9 +25,9 @@ const WITHOUT_EFFECT: &str = "AddWebhook AgentHistory AgentsAt Backup BatchGetAg
     DeletePolicy DeleteSource ExplainApply ExplainIncident GroupAgents ImportFamily MaskConfig ParseValues PlanCluster Preview
     RemoveWebhook ReviewContent ReviewRollout RotateSigningKey RunSample ServerInfo SetExpectation SetSource TestWebhook ValidateRevision VerifyAudit";
 
-/// These can. The schedules have no tokens, approvals, budgets or regions, and their overlay stays.
+/// These can. The schedules have no tokens, secrets, approvals, budgets or regions, and their overlay stays.
 const NOT_GENERATED: &str = "AbandonRegion AcceptToken Adopt AnswerCheck ApplyPlan Approve ApproveDeletion DeleteBudget DeleteOverlay
-    Enroll Reject RemoveNode RevokeCredential RevokeToken RotateToken";
+    Enroll Reject RemoveNode RetireSecret RevokeCredential RevokeToken RotateToken SetSecret";
 
 #[test]
 fn the_rules_hold_for_every_statement_whatever_operators_and_hosts_do() {

@@ -216,7 +216,7 @@ async fn command_for_agent(
             };
             ops::pins::remove(cx, &request, "operator").await?;
         }
-        "restart" => _ = agents::restart(cx, &agent, "operator", "").await,
+        "restart" => _ = agents::restart_now(cx, &agent, "operator", "").await,
         "retry" => _ = agents::retry(cx, &agent, "operator", "").await,
         "stop the collector" | "start the collector" => {
             let request = api::StopCollectorsRequest {

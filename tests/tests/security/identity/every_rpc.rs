@@ -32,7 +32,8 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
-         RenderOverlays MaskConfig ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus",
+         RenderOverlays MaskConfig ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus \
+         ListSecrets GetSecret",
     ),
     (
         ALL,
@@ -48,7 +49,11 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         "Apply ExplainApply ValidateRevision DeleteFamily DeactivateFamily LabelAgents RestartAgents RetryAgents \
          ResolveOwner ForgetAgent SetPin RemovePin RunSample RenderRemoval",
     ),
-    ("editor admin", Reach::Filtered, "ForgetAgents"),
+    (
+        "editor admin",
+        Reach::Filtered,
+        "ForgetAgents SetSecret RetireSecret",
+    ),
     (
         "editor admin",
         Reach::Nothing,
@@ -81,7 +86,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
 ];
 
 /// `Service/Method` with its request type.
-fn methods() -> Vec<(String, DescriptorProto)> {
+pub fn methods() -> Vec<(String, DescriptorProto)> {
     let mut files = FileDescriptorSet::decode(proto::DESCRIPTORS).unwrap().file;
     files.retain(|file| file.package() == "muster.v1");
     let mut methods = Vec::new();

@@ -2,6 +2,7 @@
 
 mod credentials;
 mod every_rpc;
+mod secrets;
 mod teams;
 
 use std::io::{BufRead, BufReader, Write};

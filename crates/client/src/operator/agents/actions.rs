@@ -1,4 +1,4 @@
-//! Commands that change agents: label, restart, retry and forget.
+//! Commands that change agents: label, retry and forget.
 //!
 //! These RPCs take UIDs, so names are resolved first. A selector needs confirmation, and the prompt shows its count.
 
@@ -44,23 +44,6 @@ pub async fn label(
     };
     let call = client.call("label agents", Agents::label_agents, &request);
     changed(&call.await?, "labelled", out)
-}
-
-pub async fn restart(selection: Selection, client: &Client, out: Output) -> Result<(), Failure> {
-    let (uids, selector) = select(
-        selection,
-        "Restart the collectors of",
-        Effect::Restart,
-        client,
-    )
-    .await?;
-    let request = api::RestartAgentsRequest {
-        uids,
-        selector,
-        idempotency_key: idempotency_key(),
-    };
-    let call = client.call("restart agents", Agents::restart_agents, &request);
-    changed(&call.await?, "restart requested:", out)
 }
 
 pub async fn retry(selection: Selection, client: &Client, out: Output) -> Result<(), Failure> {

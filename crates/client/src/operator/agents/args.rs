@@ -110,11 +110,9 @@ pub enum Command {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Restart the collectors of the selected agents
-    #[command(
-        after_help = "Examples:\n  muster agents restart web-1 web-2\n  muster agents restart -l 'role = gateway, region = eu-1'"
-    )]
-    Restart(Selection),
+    /// Restart the collectors of the selected agents, in gated waves
+    #[command(after_help = super::restart::EXAMPLES)]
+    Restart(super::restart::RestartArgs),
     /// Delete agent records; an agent that is still running registers again as new
     #[command(
         after_help = "Examples:\n  muster agents forget old-web-1\n  muster agents forget --state absent\n  muster agents forget --state lost -l 'env = dev' --yes"

@@ -4,6 +4,7 @@ mod actions;
 mod args;
 mod hints;
 mod overrides;
+mod restart;
 mod search;
 mod usage;
 
@@ -50,7 +51,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             selector,
             yes,
         } => actions::label(items, selector, yes, client, out).await,
-        Command::Restart(selection) => actions::restart(selection, client, out).await,
+        Command::Restart(args) => Box::pin(restart::run(args, client, out)).await,
         Command::Forget {
             agents,
             selector,

@@ -1,4 +1,4 @@
-//! `muster families import`: a family manifest from config files or an agent. Changes nothing on the server.
+//! `muster families import`: a family manifest from config files or an agent. It stores only the secrets that the user agrees to.
 
 use formats::import::{
     DEFAULT_NAME, Import, candidates, family_name, from_files, imported, is_contested, manifest,
@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Agents, Client, Families};
 use crate::operator::files::read_text;
+use crate::operator::secrets::literals::{self, Importer};
 use crate::output::{Output, notice};
 use crate::render::text::clean;
 
@@ -49,6 +50,9 @@ pub struct ImportArgs {
     /// Precedence of the family [default: none, or 10 above the highest if another family selects its agents]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     precedence: Option<i64>,
+    /// Store the config's literal keys as secrets, and refer to those [default: ask on a terminal]
+    #[arg(long, requires = "from")]
+    secrets: bool,
 }
 
 /// The config, the selector of the family, and whether another family claims its agents.
@@ -105,7 +109,19 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
         (Some(agent), []) => format!("import agent {agent}"),
         (_, files) => format!("import {}", files.iter().map(|it| it.display()).join(", ")),
     };
-    let (import, selector, is_contested) = read(&args, client, &action).await?;
+    let (mut import, selector, is_contested) = read(&args, client, &action).await?;
+    if !args.from.is_empty() {
+        let importer = Importer {
+            family: &args.name,
+            owner: None,
+            stores_all: args.secrets,
+        };
+        let replacements = literals::store(&import.config, &importer, client).await?;
+        let replaced = formats::import::keys::replace(&mut import, &replacements);
+        replaced.map_err(|why| {
+            Failure::new(Code::Failed, format!("cannot {action}: {}", clean(&why)))
+        })?;
+    }
     let precedence = match args.precedence {
         None if is_contested => {
             let request = api::ListFamiliesRequest::default();

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
+use formats::config_file::ConfigFile;
 use formats::import::from_files;
+use formats::import::pods::PodLists;
 use formats::import::reimport::{self, Change, ChangeKind, Comparison, Side};
 use itertools::Itertools;
 use otelconfig::family::split_owner;
@@ -21,10 +23,19 @@ An imported family replaces the chart's config on its pods, so a later change of
 Run --check in the chart's pipeline to notice one. Without --check, the command prints the family's
 manifest with the chart's changes, or edits the file of -f. The family's own edits stay.
 
+The values that `muster connect` wrote override your lists, such as extraEnvs. --check also fails if those
+have changed since. Give it the output for your own values alone.
+
 Examples:
-  helm template otel ./chart -f values.yaml | muster families reimport prod-1-otel --from - --check
+  helm template otel ./chart -f values.yaml |
+    muster families reimport prod-1-otel --from - --check --values prod-1-otel/values.yaml
   helm get manifest otel | muster families reimport prod-1-otel --from - | muster apply -f -
   muster families reimport prod-1-otel --from collector.yaml -f family.yaml    # needs no server";
+
+const OTHER_PODS: &str = "the values of `muster connect` may override a change of the pods' variables, volumes or arguments";
+const WRITE_VALUES: &str = "\
+write them again with the command in their first line, and pass their file to this check with --values
+give this check the chart's output for your own values alone";
 
 #[derive(clap::Args)]
 #[command(after_help = HELP)]
@@ -44,6 +55,9 @@ pub struct ReimportArgs {
     /// Change nothing, and exit with 9 if the source has changes that the family lacks
     #[arg(long)]
     check: bool,
+    /// The values that `muster connect` last wrote [default: compare with those that it first wrote]
+    #[arg(long, value_name = "FILE")]
+    values: Option<PathBuf>,
     /// Whose value an entry gets that both have changed
     #[arg(long, value_name = "SIDE", conflicts_with = "check")]
     prefer: Option<Preferred>,
@@ -58,12 +72,12 @@ enum Preferred {
 pub fn of_file(args: &ReimportArgs, out: Output) -> Result<(), Failure> {
     let path = args.file.clone().unwrap_or_default();
     let before = change::read_file(&path)?;
-    let comparison = compare(args, &before, false)?;
+    let (comparison, has_other_pods) = compare(args, &before, false)?;
     if out.is_machine_readable() {
         out.item(&json!({"changes": comparison.changes}))?;
     }
 
-    match merge(args, comparison)? {
+    match merge(args, comparison, has_other_pods)? {
         Some(after) if after != before => change::write_files(&path, &before, &after, false, out),
         _ => Ok(()),
     }
@@ -92,9 +106,9 @@ pub async fn of_stored(args: ReimportArgs, client: &Client, out: Output) -> Resu
         yaml: stored.yaml,
         ..Default::default()
     };
-    let comparison = compare(&args, &before, stored.redacted)?;
+    let (comparison, has_other_pods) = compare(&args, &before, stored.redacted)?;
     let changes = json!(comparison.changes);
-    let merged = merge(&args, comparison);
+    let merged = merge(&args, comparison, has_other_pods);
     let manifest = merged.as_ref().ok().and_then(|it| Some(&it.as_ref()?.yaml));
 
     if out.is_machine_readable() {
@@ -112,26 +126,48 @@ fn failed(args: &ReimportArgs, why: &str) -> Failure {
     )
 }
 
+/// Also returns whether the values of `muster connect` may override a change of the pods.
 fn compare<'m>(
     args: &ReimportArgs,
     manifest: &'m api::Manifest,
     is_redacted: bool,
-) -> Result<Comparison<'m>, Failure> {
+) -> Result<(Comparison<'m>, bool), Failure> {
     let files: Vec<String> = args.from.iter().map(|it| read_text(it)).try_collect()?;
     let select = args.select.as_deref().unwrap_or_default();
     let source = from_files(&files, select, &[], 0).map_err(|why| failed(args, &why))?;
-    reimport::compare(manifest, &args.family, &source.config, is_redacted)
-        .map_err(|why| failed(args, &why))
+    let comparison = reimport::compare(manifest, &args.family, &source.config, is_redacted)
+        .map_err(|why| failed(args, &why))?;
+
+    let pods = files
+        .iter()
+        .find_map(|it| PodLists::of(&ConfigFile::read(it, select).ok()?));
+    let is_current = match (pods, &args.values) {
+        // Values from before 0.7.0 have no digest, so they must be written again once.
+        (Some(pods), Some(path)) => pods.are_in_values(&read_text(path)?) == Some(true),
+        (Some(pods), None) => comparison.has_pods(&pods) != Some(false),
+        (None, Some(_)) => {
+            return Err(failed(
+                args,
+                "--values needs a chart's output, with one workload that mounts the config",
+            ));
+        }
+        (None, None) => true,
+    };
+    Ok((comparison, !is_current))
 }
 
 /// Names the changes, and returns the manifest that has them. `None` under `--check`.
 fn merge(
     args: &ReimportArgs,
     comparison: Comparison<'_>,
+    has_other_pods: bool,
 ) -> Result<Option<api::Manifest>, Failure> {
     let family = clean(&args.family);
     for change in &comparison.changes {
         notice(describe(change, comparison.has_record));
+    }
+    if has_other_pods && args.check {
+        return Err(Failure::new(Code::NotCovered, OTHER_PODS).hint(WRITE_VALUES));
     }
     if comparison.changes.is_empty() {
         notice(format_args!("{family} has every change of its source"));

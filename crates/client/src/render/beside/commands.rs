@@ -116,7 +116,13 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::TooFewConverged => vec![retry, roll_back],
         Kind::LeftUntested | Kind::NoAgents => vec![accept, roll_back],
         Kind::LacksOverlay => vec![roll_back],
-        Kind::Masking => vec![("follow it", format!("rollout get overlay/{}", reason.name))],
+        Kind::Masking => vec![(
+            "follow it",
+            format!(
+                "rollout get {}",
+                otelconfig::add::overlay::qualified(&reason.name)
+            ),
+        )],
         Kind::Outage => vec![("go on without them", accept.1)],
         Kind::TooManyUnreachable => vec![forget],
         Kind::Refill => vec![("pick other agents if none will come", restart.1)],

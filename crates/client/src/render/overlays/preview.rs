@@ -102,10 +102,12 @@ fn stages(overlay: &OverlayPreview, full: bool) -> String {
 /// Each distinct change once, with the roles that get it. The most common come first.
 fn changes(overlay: &OverlayPreview, full: bool, style: &Style) -> String {
     let width = if full { usize::MAX } else { CHANGE_WIDTH };
+    let is_secret = overlay.manifest.is_empty() && !overlay.removal;
     let mut roles_by_diff = BTreeMap::<String, Vec<String>>::new();
     for family in &overlay.families {
         for role in &family.roles {
             let diff = match role.changes.as_slice() {
+                [] if is_secret => "only the secret's value changes".to_owned(),
                 [] => "only the overlay's own components change".to_owned(),
                 changes => settings(changes, &Style::default()),
             };

@@ -17,6 +17,7 @@ use crate::context::Context;
 use crate::documents::lookup;
 use crate::preview::{self, Assignment};
 use crate::revisions::beside;
+use crate::survey::restartable;
 
 /// A rollout's member lists, before they are stored.
 pub(super) struct Lists {
@@ -59,6 +60,9 @@ pub(super) fn build(
             of_partition.retain(|it| is_for_overlay(it, &stored.family));
         }
     }
+    if let Some(restart) = &stored.restart {
+        restartable::keep_members(cx, restart, &mut candidates);
+    }
     let blocks = revision_settings(family, revision).missing == components::Policy::Block;
     let lacking = || blocks.then(|| preview::lacking(cx, &candidates))?;
     // Nothing about the fleet may block a return to an earlier revision.
@@ -83,8 +87,8 @@ pub(super) fn build(
         restart_risks: risks.to_store(),
         members: candidates.iter().map(list).collect(),
         versions: versions(cx, &candidates),
-        // One overlay's components do not change what a role accepts from another.
-        lost: match stored.parent.is_empty() {
+        // One overlay's components, or a restart, do not change what a role accepts from another.
+        lost: match stored.parent.is_empty() && stored.restart.is_none() {
             true => preview::lost_before(&assignment.rollout, revision, &candidates),
             false => BTreeMap::new(),
         },

@@ -1,13 +1,12 @@
-//! Gives a rollout that has not begun the overlays that its family has got while it waited.
+//! Gives a rollout that has not begun the overlays and secrets that its family has got while it waited.
 
 use partition::control::Documents;
-use partition::control::overlays::uses;
 use partition::ledger::{self, act, put, table};
 use proto::store;
 
 use super::{NotOpened, Target};
 use crate::controller::beside::retarget;
-use crate::revisions::compose::deliverable;
+use crate::revisions::compose::{Uses, deliverable};
 
 /// `None` if its target has those overlays. Approvals belong to the original revision, so they still hold.
 pub(super) fn entry(
@@ -20,7 +19,7 @@ pub(super) fn entry(
     }
     let composed =
         deliverable(documents, revision).map_err(|it| NotOpened::Abort(it.to_string()))?;
-    if uses(&composed) == uses(revision) {
+    if Uses::of(&composed) == Uses::of(revision) {
         return Ok(None);
     }
 

@@ -91,7 +91,7 @@ impl SampleSettings {
             .or((!self.is_configured()).then_some(DEFAULT_INTERVAL_MS))
     }
 
-    /// Whether a wave asks if none of its members sends metrics. Masking must not wait for that, and a role whose earlier
+    /// Whether a wave asks if none of its members sends metrics. Masking and secrets must not wait for that, and a role whose earlier
     /// waves were measured has shown that the change works.
     pub fn needs_metrics(
         &self,
@@ -118,7 +118,9 @@ impl SampleSettings {
             .get(&stored.parent)
             .map(|it| &it.value.family);
         let mut masking = documents.masking(&self.to).into_iter();
-        !masking.any(|(used, _)| Some(&otelconfig::add::overlay::qualified(&used.name)) == parent)
+        !parent.is_some_and(|it| otelconfig::add::secret::is_qualified(it))
+            && !masking
+                .any(|(used, _)| Some(&otelconfig::add::overlay::qualified(&used.name)) == parent)
     }
 
     pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<GatedCounter> {

@@ -70,6 +70,11 @@ pub(super) struct Target {
     pub addons: Vec<TargetAddon>,
     /// The role has add-ons, and its own files stay as they are.
     pub changes_only_addons: bool,
+    /// The stable revision has the same files for the role.
+    #[serde(default)]
+    pub is_stable: bool,
+    #[serde(default)]
+    pub is_of_secret: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -112,6 +117,7 @@ impl Target {
         let addons = TargetAddon::all(composed, role, before);
         let alone = |it: &store::Role| addon::with(&it.config, &[]);
         let changes_only_addons = !addons.is_empty() && before.map(alone) == Some(alone(role));
+        let is_stable = before == Some(role);
         let before = before
             .and_then(|it| merged_config(&config_map(&it.config)))
             .unwrap_or_default();
@@ -146,6 +152,8 @@ impl Target {
             delivery,
             addons,
             changes_only_addons,
+            is_stable,
+            is_of_secret: overlay.is_secret(),
         }
     }
 

@@ -69,12 +69,18 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         // The role may have had another name in the pinned revision.
         let role = revisions.role(pin.revision, name);
         let role = role.or_else(|| revisions.only_role(pin.revision, self.agent.facts));
+        let has_old_secret = pin.earlier_forms.iter().any(|form| {
+            let earlier = role.and_then(|it| revisions.role(*form, &it.name));
+            earlier.is_some_and(|it| self.agent.runs(revisions, it))
+        });
         Some(Desired {
             owner: Some((family, role.map_or(name, |role| &role.name))),
             revision: Some(pin.revision),
             delivery: role.and_then(|role| self.agent.kept_delivery(revisions, role)),
-            // A selector pin sends nothing, except to an agent that would otherwise stay stopped.
-            offerable: matches!(pin.target, PinTarget::Agent(_)) || self.agent.was_stopped(),
+            // A selector pin sends nothing, except to an agent that would otherwise stay stopped or keep a replaced secret.
+            offerable: matches!(pin.target, PinTarget::Agent(_))
+                || self.agent.was_stopped()
+                || has_old_secret,
             reason: Reason::Pinned,
             conditions: vec![],
         })

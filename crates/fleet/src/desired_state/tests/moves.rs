@@ -314,6 +314,7 @@ fn a_pin_finds_a_role_that_had_another_name() {
     };
     let mut snapshot = snapshot(vec![web]);
     snapshot.pins = vec![SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target: PinTarget::Agent([1; 16]),
         revision: RevisionNumber(1),

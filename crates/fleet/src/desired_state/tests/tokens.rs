@@ -26,6 +26,7 @@ fn no_rule_gives_a_config_to_a_token_that_the_role_has_not_accepted() {
     passed.families[0].rollout.as_mut().unwrap().passed = true;
     let mut pinned = stable.clone();
     pinned.pins = vec![SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target: PinTarget::Agent([1; 16]),
         revision: RevisionNumber(2),

@@ -178,6 +178,7 @@ fn a_rollback_gives_the_baseline_to_the_agents_of_a_new_row() {
 fn a_pin_holds_the_row_of_its_revision() {
     let mut snapshot = sites(None);
     snapshot.pins.push(SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target: PinTarget::Agent([1; 16]),
         revision: RevisionNumber(2),
@@ -203,6 +204,7 @@ fn rows_with_the_same_config_are_told_apart() {
 
     snapshot.families[0].rollout = None;
     snapshot.pins.push(SnapshotPin {
+        earlier_forms: vec![],
         family: "web".into(),
         target: PinTarget::Agent([1; 16]),
         revision: RevisionNumber(1),

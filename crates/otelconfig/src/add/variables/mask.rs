@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Secrets, Variables};
+use crate::add::secret::fingerprint::Fingerprints;
 use crate::read::redact::{REDACTED, literal_secrets, redact};
 use crate::value::Value;
 
@@ -16,7 +17,11 @@ const LITERAL_BYTES_MIN: usize = 8;
 
 /// A union of shared sets, so that combining the masks of several revisions copies no secret.
 #[derive(Clone, Debug, Default)]
-pub struct Mask(Vec<Arc<BTreeSet<String>>>);
+pub struct Mask {
+    values: Vec<Arc<BTreeSet<String>>>,
+    /// Of the secrets that Muster stores.
+    stored: Option<Arc<Fingerprints>>,
+}
 
 impl Mask {
     /// The secret values of all rows.
@@ -51,21 +56,35 @@ impl Mask {
 
     fn from(mut secrets: BTreeSet<String>) -> Self {
         secrets.remove("");
-        Mask(Vec::from_iter(
-            (!secrets.is_empty()).then(|| Arc::new(secrets)),
-        ))
+        Mask {
+            values: Vec::from_iter((!secrets.is_empty()).then(|| Arc::new(secrets))),
+            stored: None,
+        }
     }
 
+    /// Also hides the values with these fingerprints.
+    #[must_use]
+    pub fn with_stored(self, fingerprints: Arc<Fingerprints>) -> Self {
+        let stored = Some(fingerprints).filter(|it| !it.is_empty());
+        Mask { stored, ..self }
+    }
+
+    /// Adds the other's known values.
     pub fn extend(&mut self, other: &Mask) {
-        self.0.extend(other.0.iter().cloned());
+        self.values.extend(other.values.iter().cloned());
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty() && self.stored.is_none()
+    }
+
+    /// Equal for masks that can share a redacted config.
+    pub fn cache_key(&self) -> u8 {
+        u8::from(!self.values.is_empty()) | u8::from(self.stored.is_some()) << 1
     }
 
     fn secrets(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().flat_map(|set| set.iter())
+        self.values.iter().flat_map(|set| set.iter())
     }
 
     /// As [`Mask::hide_in_value`], but leaves the pipelines alone. A secret that equals a component's ID would otherwise
@@ -86,7 +105,8 @@ impl Mask {
     }
 
     pub fn hide_in_text(&self, text: &mut String) {
-        let mut found = Vec::new();
+        let stored = self.stored.iter().flat_map(|it| it.find(text));
+        let mut found = Vec::from_iter(stored.map(|it| (it.start, it.end)));
         for secret in self.secrets().filter(|it| text.contains(it.as_str())) {
             let matches = text.match_indices(secret.as_str());
             let ranges = matches.map(|(start, _)| (start, start + secret.len()));
@@ -117,7 +137,8 @@ impl Mask {
             Value::String(text) => self.hide_in_text(text),
             Value::Int(_) | Value::Float(_) => {
                 let text = value.to_string();
-                if self.0.iter().any(|set| set.contains(&text)) {
+                let is_stored = self.stored.iter().any(|it| !it.find(&text).is_empty());
+                if is_stored || self.values.iter().any(|set| set.contains(&text)) {
                     *value = REDACTED.into();
                 }
             }

@@ -27,9 +27,9 @@ pub enum BadReference {
     InKey(Path),
 }
 
-struct Placeholder<'t> {
-    range: Range<usize>,
-    name: &'t str,
+pub(crate) struct Placeholder<'t> {
+    pub range: Range<usize>,
+    pub name: &'t str,
     as_string: bool,
 }
 
@@ -54,17 +54,18 @@ pub fn references(config: &Value) -> Result<Vec<Reference>, BadReference> {
 
 fn collect(node: &Value, path: &Path, found: &mut Vec<Reference>) -> Result<(), BadReference> {
     match node {
-        Value::Map(map) => map
-            .iter()
-            .try_for_each(|(key, item)| match placeholders(key).next() {
-                Some(_) => Err(BadReference::InKey(path.key(key))),
-                None => collect(item, &path.key(key), found),
-            }),
+        Value::Map(map) => {
+            map.iter()
+                .try_for_each(|(key, item)| match placeholders(key, OPENING).next() {
+                    Some(_) => Err(BadReference::InKey(path.key(key))),
+                    None => collect(item, &path.key(key), found),
+                })
+        }
         Value::List(list) => {
             let mut items = list.iter().enumerate();
             items.try_for_each(|(index, item)| collect(item, &path.index(index), found))
         }
-        Value::String(text) => placeholders(text).try_for_each(|placeholder| {
+        Value::String(text) => placeholders(text, OPENING).try_for_each(|placeholder| {
             let placeholder = placeholder.ok_or_else(|| BadReference::Malformed(path.clone()))?;
             found.push(Reference {
                 name: placeholder.name.to_owned(),
@@ -91,7 +92,7 @@ pub fn substitute(config: &Value, values: &Values) -> Value {
 
 fn scalar(text: &str, values: &Values) -> Value {
     let (mut result, mut copied) = (String::new(), 0);
-    for placeholder in placeholders(text).flatten() {
+    for placeholder in placeholders(text, OPENING).flatten() {
         let Some(value) = values.get(placeholder.name) else {
             continue;
         };
@@ -124,22 +125,25 @@ fn typed(value: &str) -> Value {
 }
 
 /// Yields `None` for a malformed reference. `$${var:x}` is skipped, because the collector reads `$$` as a literal `$`.
-fn placeholders(text: &str) -> impl Iterator<Item = Option<Placeholder<'_>>> {
+pub(crate) fn placeholders<'t>(
+    text: &'t str,
+    opening: &'static str,
+) -> impl Iterator<Item = Option<Placeholder<'t>>> {
     let is_escaped = |start: usize| {
         let dollars = text[..start].bytes().rev().take_while(|byte| *byte == b'$');
         dollars.count() % 2 == 1
     };
-    let starts = text.match_indices(OPENING).map(|(start, _)| start);
+    let starts = text.match_indices(opening).map(|(start, _)| start);
     starts
         .filter(move |start| !is_escaped(*start))
-        .map(|start| {
-            let rest = &text[start + OPENING.len()..];
+        .map(move |start| {
+            let rest = &text[start + opening.len()..];
             let end = rest
                 .find(['}', '$'])
                 .filter(|end| rest[*end..].starts_with('}'))?;
             let name = rest[..end].strip_suffix(AS_STRING).unwrap_or(&rest[..end]);
             is_name(name).then_some(Placeholder {
-                range: start..start + OPENING.len() + end + 1,
+                range: start..start + opening.len() + end + 1,
                 as_string: name.len() < end,
                 name,
             })

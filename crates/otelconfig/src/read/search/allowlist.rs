@@ -45,7 +45,7 @@ impl Allowlist {
     }
 
     /// `None` if the answer depends on a part of the address that only the agent knows.
-    pub(super) fn allows(&self, destination: &Destination) -> Option<bool> {
+    pub(crate) fn allows(&self, destination: &Destination) -> Option<bool> {
         if !destination.has_known_host() {
             return None;
         }

@@ -117,6 +117,14 @@ pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
     found
 }
 
+/// The addresses in the settings of an extension, such as where an authenticator gets its tokens.
+pub(crate) fn of_extension(config: &Value, id: &str) -> Vec<Destination> {
+    let mut found = vec![];
+    let settings = config.at(&["extensions", id]).unwrap_or(&Value::Null);
+    collect(settings, "", Purpose::Authentication, &mut found);
+    found
+}
+
 fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destination>) {
     match value {
         Value::Map(settings) if !FREE_FORM.contains(&last_word(key)) => {

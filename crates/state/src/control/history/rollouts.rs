@@ -25,6 +25,8 @@ pub struct RolloutSummary {
     pub is_beside: bool,
     /// See [`Rollout::updates_target`].
     pub updates_target: bool,
+    /// It only restarts some collectors, so it proves nothing about the others.
+    pub is_restart: bool,
     pub has_overrides: bool,
     pub awaits_review: bool,
 }
@@ -159,6 +161,7 @@ impl Rollouts {
             prepared: fields.prepared,
             is_child: !fields.parent.is_empty(),
             is_beside: !fields.beside.is_empty(),
+            is_restart: fields.restart.is_some(),
             updates_target: fields.updates_target,
             has_overrides: !fields.overrides.is_empty(),
             awaits_review: fields.debt.is_some_and(|it| it.reviewed_ms == 0),

@@ -282,6 +282,7 @@ fn summaries_have_the_fields_of_their_documents() {
     store.commit(vec![put_any(table::ROLLOUT, "ro-1", &rollout)]);
     let expected = RolloutSummary {
         is_beside: false,
+        is_restart: false,
         updates_target: false,
         id: "ro-1".into(),
         family: "web".into(),

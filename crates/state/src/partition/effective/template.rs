@@ -133,11 +133,12 @@ impl Template {
     pub fn fill(&self, text: &str, classes: &[Scalar], agent: &Reporter<'_>) -> Option<Filled> {
         let words = self.words(text)?;
         let (mut values, mut redacted, mut shared) = (Vec::new(), Vec::new(), Vec::new());
-        let mut key = [self.id.as_bytes(), &[u8::from(!agent.mask.is_empty())][..]].concat();
+        let mut key = [self.id.as_bytes(), &[agent.mask.cache_key()][..]].concat();
         for (pattern, class) in self.scalars.iter().zip(classes) {
             let reported = self.scalar(pattern, &words)?;
-            let mut scalar = pattern.rule.redact(&reported);
+            let mut scalar = reported.clone();
             agent.mask.hide_in_value(&mut scalar);
+            let scalar = pattern.rule.redact(&scalar);
             let is_kept = |word: &str| {
                 pattern.holes().any(|hole| words[hole] == word)
                     && class.is_kept_with_agent(

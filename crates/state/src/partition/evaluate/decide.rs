@@ -207,7 +207,7 @@ impl Evaluator<'_> {
             offerable: desired.offerable,
             last,
             // An agent that runs the config on another collector does not have the delivery.
-            reported: reported_now.filter(|_| !lacks_package),
+            reported: reported_now.filter(|_| !lacks_package && !self.awaits_restart()),
             refused: &refused,
             accepts: self.agent.capabilities & AgentCapabilities::AcceptsRemoteConfig as u64 != 0,
             many_collectors: crate::bridge::withholds(&self.agent, self.ctx.snapshot, desired),
@@ -216,6 +216,7 @@ impl Evaluator<'_> {
             changes_owner: changes_owner(owner, desired),
             has_quota: true,
             proves_not_received: self.proves_not_received(),
+            is_restart: self.is_restart(desired),
         };
         match offer::decide(&situation) {
             Decision::Nothing(Why::Settled) => self.reoffer_if_drifted(desired, &situation),
@@ -239,10 +240,16 @@ impl Evaluator<'_> {
         {
             return true;
         }
+        if self.is_restart(desired) {
+            self.order_restart(desired, hash);
+            return false;
+        }
         // An empty config stops the collector, which only an operator may order.
         let config = (self.ctx.desired_config)(desired)
             .filter(|c| has_content(&c.files) || desired.reason == Reason::Stopped);
-        let Some(config) = config else { return false };
+        let Some(config) = config.and_then(|it| (self.ctx.offered)(&it)) else {
+            return false;
+        };
         let reported_now = self.agent.status.as_ref().and_then(reported);
         self.deliver(desired, hash, State::Offered);
         self.offer = Some((hash, config));

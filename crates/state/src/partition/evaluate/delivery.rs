@@ -51,6 +51,9 @@ impl Evaluator<'_> {
             )
         });
         self.agent.delivery = Some(delivery);
+        if self.awaits_restart() {
+            return self.note_awaited_restart();
+        }
         if !self.merged.status || is_before_config {
             return;
         }

@@ -63,7 +63,7 @@ impl Evaluator<'_> {
         let remote_config = offer
             .filter(|_| !is_package || is_pair)
             .map(|(hash, config)| proto::opamp::AgentRemoteConfig {
-                config: Some(config.offered()),
+                config: Some(config),
                 config_hash: hash.as_bytes().to_vec(),
             });
         let offers = remote_config.is_some() || packages_available.is_some();

@@ -45,6 +45,7 @@ mod local_files;
 mod package;
 mod queues;
 mod restart;
+mod restart_wave;
 mod running;
 mod startup;
 
@@ -101,6 +102,8 @@ pub struct Context<'a> {
     /// Looks up the config map of a stored delivery.
     pub config: &'a dyn Fn(&store::Delivery) -> Option<Arc<Delivered>>,
     pub desired_config: &'a dyn Fn(&Desired) -> Option<Arc<Delivered>>,
+    /// See [`Delivered::offered`].
+    pub offered: &'a dyn Fn(&Delivered) -> Option<proto::opamp::AgentConfigMap>,
     /// Whether this family re-offers a config after drift.
     pub re_offers: &'a dyn Fn(&str) -> bool,
     /// Reserves quota for an offer; false if there is none. The flag says whether the agent is unhealthy.
@@ -228,7 +231,7 @@ struct Evaluator<'a> {
     got_full_state: bool,
     asks_full: bool,
     asks_full_later: bool,
-    offer: Option<(Digest, Arc<Delivered>)>,
+    offer: Option<(Digest, proto::opamp::AgentConfigMap)>,
     /// The offer repeats a config from which the agent has drifted.
     is_reoffer: bool,
     /// Asks the agent not to install the package of its last offer.
@@ -304,6 +307,7 @@ impl<'a> Evaluator<'a> {
             let waits = self.ctx.led_ms < millis(FIRST_LEASE_WAIT);
             if wanted && desired.offerable && self.may_offer(&desired) {
                 self.offer = (self.ctx.desired_config)(&desired)
+                    .and_then(|config| (self.ctx.offered)(&config))
                     .map(|config| (digest(&delivery.hash), config));
                 // Committed like the first offer, so that the log orders it against a concurrent withdrawal.
                 self.agent.delivery = Some(store::Delivery {

@@ -96,7 +96,7 @@ impl Evaluator<'_> {
             true => self.agent.stopped.then(|| Delivered::new(ConfigMap::new())),
             false => (self.ctx.config)(&last).filter(|config| config.hash == hash),
         };
-        let Some(config) = config else {
+        let Some(config) = config.and_then(|it| (self.ctx.offered)(&it)) else {
             return false;
         };
         if !self.ctx.lease || !self.ctx.replies || self.offer_must_wait() {
@@ -155,6 +155,7 @@ impl Evaluator<'_> {
             connection: self.report.connection,
             repeats: 0,
             repeated_elsewhere: false,
+            awaits_restart: false,
             ..last.clone()
         });
 

@@ -188,6 +188,7 @@ impl World {
             may_ask_full: &|| self.may_ask_full,
             config: &|_| Some(Delivered::new(config())),
             desired_config: &|_| Some(Delivered::new(config())),
+            offered: &|it| it.offered(&Default::default()),
             re_offers: &|family| family == "web" && self.re_offers,
             reserve_quota: &|_, _, _| self.has_quota,
             queues: &self.collector,

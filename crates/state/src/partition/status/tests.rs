@@ -42,6 +42,7 @@ fn a_member_that_matches_another_role_is_excluded() {
         revisions: [(to, ROLES.map(role).into())].into(),
         owner_change: OwnerChange::Ask,
         rollout: Some(SnapshotRollout {
+            restarts: false,
             id: ID.into(),
             from: None,
             rollback_target: None,
@@ -489,6 +490,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         revisions: BTreeMap::from([(target, vec![role])]),
         owner_change: fleet::desired_state::OwnerChange::Ask,
         rollout: Some(SnapshotRollout {
+            restarts: false,
             id: ID.into(),
             from: None,
             rollback_target: None,

@@ -1,6 +1,6 @@
 //! `muster connect`: writes the family and the values or patch that make a running release a managed one.
 //!
-//! It changes nothing. The family is activated before the pods change, so they roll once and never run unmasked.
+//! It stores only the secrets that the user agrees to. The family is activated before the pods change, so they roll once and never run unmasked.
 
 mod files;
 mod release;
@@ -25,6 +25,7 @@ use crate::exit::{Code, Failure};
 use crate::operator::address::refuse_clear_token;
 use crate::operator::client::Client;
 use crate::operator::files::{failed, read_text};
+use crate::operator::secrets::literals::{self, Importer};
 use crate::output::{Output, notice};
 use crate::render::text::{clean, shell_quote};
 
@@ -35,6 +36,7 @@ The pods then roll once. A new pod exports nothing, and is not ready, until it h
 
 The values repeat your lists, and name the Supervisor's version. When those change, run the command in
 their first line on `helm upgrade RELEASE CHART -f YOUR_VALUES --dry-run=client -o yaml`.
+`muster families reimport --check --values FILE` fails until you have.
 
 Examples:
   helm status otel -n otel -o yaml |
@@ -66,6 +68,9 @@ pub struct ConnectArgs {
     /// Team that owns the family [default: your own, if your role is limited to one]
     #[arg(long, value_name = "TEAM")]
     owner: Option<String>,
+    /// Store the config's literal keys as secrets, and refer to those [default: ask on a terminal]
+    #[arg(long)]
+    secrets: bool,
     /// Directory for the two files [default: the family's name]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -116,12 +121,22 @@ pub async fn run(args: ConnectArgs, connection: &Connection, out: Output) -> Res
     let name = family_name(&args, &release)?;
     let stored = server::family(&name, &files::selector(&args, &release)?, &client).await?;
     let own_team = server::own_team(&client).await?;
-    let target = Target {
+    let mut target = Target {
+        replacements: vec![],
         precedence: stored.free_precedence(),
         owner: args.owner.clone().or_else(|| own_team.clone()),
         has_private_ca: ca_file.is_some(),
         name,
     };
+    if target.precedence.is_some() {
+        let importer = Importer {
+            family: &target.name,
+            owner: target.owner.as_deref(),
+            stores_all: args.secrets,
+        };
+        target.replacements =
+            literals::store(&release.import()?.config, &importer, &client).await?;
+    }
     let files = files::generate(&args, &release, &target)?;
 
     let directory = args

@@ -92,6 +92,7 @@ fn started(start_time_unix_nano: u64) -> Option<opamp::ComponentHealth> {
 /// An agent that has registered in an open wave.
 fn member(has_backlog: bool, exposure: Exposure) -> World {
     let rollout = SnapshotRollout {
+        restarts: false,
         id: "ro-1".into(),
         from: None,
         rollback_target: None,

@@ -2,6 +2,7 @@
 
 use fleet::governance::grants::team_term;
 use formats::import;
+use formats::import::pods::PodLists;
 use formats::reporting::pod::{CA_FILE, TOKEN_VARIABLE};
 use otelconfig::value::{Map, Value};
 use primitives::selector::Selector;
@@ -27,6 +28,8 @@ pub(super) struct Target {
     pub precedence: Option<i64>,
     pub owner: Option<String>,
     pub has_private_ca: bool,
+    /// The references to the secrets that replace its literal keys.
+    pub replacements: Vec<import::keys::Replacement>,
 }
 
 pub(super) struct Files {
@@ -54,9 +57,13 @@ pub(super) fn generate(
     let (settings, supervised) = release.supervised(&options)?;
 
     let command = repeat_command(args, target, supervised.state);
+    let pods = release.pod_lists();
     let mut files = Files {
         family: None,
-        settings: format!("# Written by: {command}\n{settings}"),
+        settings: format!(
+            "# Written by: {command}\n{}{settings}",
+            String::from_iter(pods.iter().map(PodLists::comment))
+        ),
         adds_claim: supervised.adds_claim,
         notes: Vec::from_iter(supervised.note),
     };
@@ -65,6 +72,9 @@ pub(super) fn generate(
     };
 
     let mut imported = release.import()?;
+    import::keys::replace(&mut imported, &target.replacements)
+        .map_err(|why| Failure::usage(clean(&why)))?;
+    pods.iter().for_each(|it| it.record(&mut imported));
     imported.origin = format!("Imported from {}.", release.description());
     let header = import::notes(&imported, clean);
     let settings = import::Settings {

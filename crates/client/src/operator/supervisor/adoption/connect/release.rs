@@ -1,6 +1,7 @@
 //! A collector's installation, as Helm or the Operator describes it.
 
 use formats::config_file::{ConfigFile, Form};
+use formats::import::pods::PodLists;
 use formats::import::{Import, from_files};
 use formats::patch::{self, list, text};
 use formats::pod_logs::with_first_lines;
@@ -222,6 +223,11 @@ impl Release {
             Some(State::Claim) => Some(("k8s.statefulset.name".to_owned(), name)),
             _ => Some((key, name)),
         }
+    }
+
+    /// `None` for the Operator.
+    pub fn pod_lists(&self) -> Option<PodLists> {
+        PodLists::of(&self.file)
     }
 
     pub fn import(&self) -> Result<Import, Failure> {

@@ -56,6 +56,7 @@ fn resource() -> Json {
 fn connected(input: &str) -> (manifest::FamilySpec, Json, String) {
     let (args, release) = (args(), Release::read(input, "").unwrap());
     let target = Target {
+        replacements: vec![],
         name: family_name(&args, &release).unwrap(),
         precedence: Some(10),
         owner: Some("payments".to_owned()),

@@ -1,0 +1,187 @@
+//! Where a config may use a secret, and how its value is put in and found again.
+
+#![cfg(test)]
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use otelconfig::add::secret::fingerprint::{self, Fingerprints};
+use otelconfig::add::secret::*;
+use otelconfig::family::{ConfigFile, ConfigMap};
+use otelconfig::value::Value;
+
+fn config(yaml: &str) -> Value {
+    let files = ConfigMap::from([(String::new(), ConfigFile::yaml(yaml.to_owned()))]);
+    state::partition::merged_config(&files).unwrap()
+}
+
+fn misused(yaml: &str, hosts: &[&str]) -> Vec<&'static str> {
+    let hosts = Vec::from_iter(hosts.iter().map(|it| it.to_string()));
+    let kind = |it: Misuse| match it {
+        Misuse::Malformed(_) => "malformed",
+        Misuse::Misplaced(..) => "misplaced",
+        Misuse::OtherHost { .. } => "other host",
+        Misuse::UnknownHost(..) => "unknown host",
+    };
+    misuses(&config(yaml), |_| Some(&hosts))
+        .into_iter()
+        .map(kind)
+        .collect()
+}
+
+#[test]
+fn a_secret_goes_only_to_its_hosts() {
+    let exporter = |settings: &str| {
+        format!("exporters: {{otlp_http: {{headers: {{key: '${{secret:a}}'}}, {settings}}}}}")
+    };
+    for (settings, expected) in [
+        ("endpoint: 'https://api.vendor.example'", &[][..]),
+        ("endpoint: 'https://API.vendor.example:443/v1'", &[]),
+        ("endpoint: 'https://other.example'", &["other host"]),
+        (
+            "endpoint: 'https://api.vendor.example@other.example'",
+            &["other host"],
+        ),
+        (
+            "endpoint: 'https://api.vendor.example', logs_endpoint: 'https://other.example'",
+            &["other host"],
+        ),
+        (
+            "endpoint: 'https://api.vendor.example', proxy_url: 'http://other.example'",
+            &["other host"],
+        ),
+        ("endpoint: '${env:BACKEND}'", &["unknown host"]),
+    ] {
+        assert_eq!(
+            misused(&exporter(settings), &["*.vendor.example"]),
+            expected,
+            "{settings}"
+        );
+    }
+    assert_eq!(
+        misused(&exporter("endpoint: '${env:BACKEND}'"), &["*"]),
+        [""; 0]
+    );
+}
+
+#[test]
+fn an_authenticator_has_the_hosts_of_its_exporters() {
+    let with = |more: &str| {
+        format!(
+            "extensions: {{bearertokenauth: {{token: '${{secret:a}}'}}}}\n\
+             service: {{extensions: [bearertokenauth]}}\n\
+             exporters:\n  otlp_grpc: {{endpoint: 'api.vendor.example:443', auth: {{authenticator: bearertokenauth}}}}\n{more}"
+        )
+    };
+    let hosts = ["api.vendor.example"];
+
+    assert_eq!(misused(&with(""), &hosts), [""; 0]);
+    let second =
+        "  otlp_grpc/2: {endpoint: 'other.example:443', auth: {authenticator: bearertokenauth}}";
+    assert_eq!(misused(&with(second), &hosts), ["other host"]);
+    let receiver = "receivers: {httpcheck: {targets: [{endpoint: 'http://other.example', auth: {authenticator: bearertokenauth}}]}}";
+    assert_eq!(misused(&with(receiver), &hosts), ["misplaced"]);
+}
+
+#[test]
+fn a_secret_cannot_become_part_of_a_record_or_of_another_reference() {
+    for (yaml, expected) in [
+        (
+            "processors: {attributes: {actions: [{key: k, value: '${secret:a}', action: insert}]}}",
+            "misplaced",
+        ),
+        (
+            "service: {telemetry: {resource: {k: '${secret:a}'}}}",
+            "misplaced",
+        ),
+        ("exporters: {file: {path: '/tmp/${secret:a}'}}", "misplaced"),
+        (
+            "exporters: {otlp_http: {endpoint: 'https://a.example', headers: {k: '${https://other.example/${secret:a}}'}}}",
+            "malformed",
+        ),
+        (
+            "exporters: {otlp_http: {endpoint: 'https://a.example', headers: {'${secret:a}': v}}}",
+            "malformed",
+        ),
+    ] {
+        assert_eq!(misused(yaml, &["*"]), [expected], "{yaml}");
+    }
+}
+
+#[test]
+fn a_value_is_put_in_so_that_the_collector_resolves_nothing_in_it() {
+    let mut value = config("a: 'Bearer ${secret:a}'\nb: '$${secret:a}'\nc: '${secret:other}'");
+
+    substitute(
+        &mut value,
+        &BTreeMap::from([("a", "x\"$y\n${env:HOME}${secret:a}")]),
+    );
+
+    assert_eq!(
+        value,
+        config(
+            "a: \"Bearer x\\\"$$y\\n$${env:HOME}$${secret:a}\"\nb: '$${secret:a}'\nc: '${secret:other}'"
+        )
+    );
+}
+
+#[test]
+fn a_marker_names_its_versions_and_goes_with_the_last_of_them() {
+    let version = |name: &str| Version {
+        name: name.to_owned(),
+        number: 2,
+        id: "abc".to_owned(),
+    };
+    let mut files = ConfigMap::new();
+    files.insert(
+        "base.yaml".to_owned(),
+        ConfigFile::yaml("k: ${secret:a}\n".to_owned()),
+    );
+
+    mark(&mut files, None, &[version("a"), version("b")]);
+    assert_eq!(marked(&files), BTreeSet::from([version("a"), version("b")]));
+    unmark_unused(&mut files);
+    assert_eq!(
+        files[FILE].body,
+        "# Generated by Muster. These versions are filled in when the config is sent.\n# secret a version 2 id abc\n{}\n"
+    );
+
+    mark(&mut files, None, &[]);
+    assert_eq!(Vec::from_iter(files.keys()), ["base.yaml"]);
+}
+
+#[test]
+fn a_value_is_found_as_messages_spell_it() {
+    let known = Fingerprints::from_iter(fingerprint::of("Bearer Zx9\"q$w-0123456789"));
+    let found = |text: &str| {
+        known
+            .find(text)
+            .into_iter()
+            .map(|it| text[it].to_owned())
+            .max_by_key(String::len)
+    };
+
+    for spelling in [
+        "Bearer Zx9\"q$w-0123456789",
+        "Zx9\"q$w-0123456789",
+        "Zx9\\\"q$w-0123456789",
+        "Zx9\"q$$w-0123456789",
+    ] {
+        assert_eq!(
+            found(&format!("é refused «{spelling}»")).as_deref(),
+            Some(spelling)
+        );
+    }
+    assert_eq!(found("Bearer Zx9\"q$w-0123456780"), None);
+}
+
+#[test]
+fn only_a_key_with_known_hosts_is_offered_as_a_secret() {
+    let found = literals(&config(
+        "exporters:\n  otlp_http: {endpoint: 'https://a.example', headers: {api-key: 'k$$123456789abcdef'}}\n  \
+         otlp_http/env: {endpoint: '${env:TO}', headers: {api-key: k0123456789abcdef}}\n  \
+         otlp_http/ref: {endpoint: 'https://a.example', headers: {api-key: '${env:KEY}'}}",
+    ));
+
+    let found = Vec::from_iter(found.iter().map(|it| (&*it.component, &*it.value)));
+    assert_eq!(found, [("otlp_http", "k$123456789abcdef")]);
+}
