@@ -229,21 +229,21 @@ impl Query for TakeCensus {
 /// Why the revision's generated files should be refreshed, if they should.
 pub fn why_outdated(revision: &store::Revision) -> Option<&'static str> {
     /// By the hash of a role's files, because every list of families asks.
-    static MISSIZED: Memo<Option<&'static str>> = Memo::new(32_768);
+    static LOSSY: Memo<Option<&'static str>> = Memo::new(32_768);
 
     revision.roles.iter().find_map(|role| {
         let file = role.config.get(durability::FILE)?;
         durability::why_outdated(&files::text(file))
-            .or_else(|| MISSIZED.get_or(files::delivery(&role.config), 1, || why_missized(role)))
+            .or_else(|| LOSSY.get_or(files::delivery(&role.config), 1, || why_lossy(role)))
     })
 }
 
 /// Covers the files of the role's add-ons too.
-fn why_missized(role: &store::Role) -> Option<&'static str> {
+fn why_lossy(role: &store::Role) -> Option<&'static str> {
     let mut all = config_map(&role.config);
     let config = merged_config(&all)?;
     all.retain(|key, _| durability::is_file(key));
-    durability::why_missized(&merged_config(&all)?, &config)
+    durability::why_lossy(&merged_config(&all)?, &config)
 }
 
 /// [`why_outdated`] as a warning.

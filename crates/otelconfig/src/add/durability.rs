@@ -8,6 +8,7 @@ mod budget;
 mod coupling;
 mod edition;
 mod exporters;
+mod routing;
 #[cfg(test)]
 mod tests;
 mod unprotected;
@@ -18,7 +19,7 @@ use crate::value::{Map, Value};
 
 pub(crate) use batching::batches_in_queues;
 pub(crate) use coupling::coupled;
-pub use edition::{Edition, why_missized, why_outdated};
+pub use edition::{Edition, why_lossy, why_outdated};
 pub(crate) use unprotected::unprotected;
 
 /// It sorts after ordinary names and before the file of overlays, which builds on its lists of processors.
@@ -91,12 +92,15 @@ impl Durability {
     pub fn generate(&self, role: &str, config: &Value) -> Result<Map, Error> {
         let mut additions = self.protect(role, config)?;
         batching::move_into_queues(&mut additions, |_, _| true);
+        additions.wait_behind_routing();
         Ok(additions.added)
     }
 
     /// As [`Self::generate`], but `batch` processors stay, so that any add-on can share the role's queues.
     pub fn generate_unbatched(&self, role: &str, config: &Value) -> Result<Map, Error> {
-        Ok(self.protect(role, config)?.added)
+        let mut additions = self.protect(role, config)?;
+        additions.wait_behind_routing();
+        Ok(additions.added)
     }
 
     fn protect<'c>(&self, role: &str, config: &'c Value) -> Result<Additions<'c>, Error> {
@@ -146,6 +150,7 @@ pub fn for_addon(
             && (own.settings(Kind::Exporter, exporter).is_some()
                 || batching::has_batch(config, exporter))
     });
+    additions.wait_behind_routing();
     Ok(additions.added)
 }
 
@@ -153,6 +158,10 @@ pub fn for_addon(
 pub fn for_added_components(config: &Value, edition: Edition) -> Map {
     let mut additions = Additions::new(config);
     additions.protect_components(edition);
+    // A role with an older file must keep its hash.
+    if routing::waits(config) {
+        additions.wait_behind_routing();
+    }
     additions.added
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{acknowledges_early, queue_storage};
 use crate::add::sensitive::branch;
-use crate::read::model::{Config, Kind, Output};
+use crate::read::model::{Config, Kind, Output, Pipeline};
 use crate::value::Value;
 
 /// Each takes a walk through the config, so further ones are not examined.
@@ -24,10 +24,6 @@ pub(crate) fn coupled(config: &Value) -> BTreeMap<&str, &str> {
             fed.push(at);
         }
     }
-    let passes_refusals = |at: usize| {
-        let mut processors = pipelines[at].stage(Kind::Processor).visible();
-        !processors.any(|id| acknowledges_early(config, id))
-    };
     let destinations = |reached: Vec<usize>| -> BTreeSet<&str> {
         let all = reached.into_iter().flat_map(|at| pipelines[at].exits());
         all.filter(|id| Output::of(id) >= Output::File && !branch::is_component(id))
@@ -37,7 +33,7 @@ pub(crate) fn coupled(config: &Value) -> BTreeMap<&str, &str> {
     let distinct = BTreeSet::from_iter(inputs.into_values());
     for fed in distinct.into_iter().take(INPUTS_MAX) {
         let all = destinations(graph.reach(fed.clone(), |_| true));
-        for id in destinations(graph.reach(fed, passes_refusals)) {
+        for id in destinations(graph.reach(fed, |at| passes_refusals(config, pipelines[at]))) {
             let storage = config.at(&["exporters", id]).and_then(queue_storage);
             if let Some(other) = storage.and(all.iter().find(|it| **it != id)) {
                 found.entry(id).or_insert(*other);
@@ -45,4 +41,9 @@ pub(crate) fn coupled(config: &Value) -> BTreeMap<&str, &str> {
         }
     }
     found
+}
+
+pub(super) fn passes_refusals(config: &Value, pipeline: Pipeline<'_>) -> bool {
+    let mut processors = pipeline.stage(Kind::Processor).visible();
+    !processors.any(|id| acknowledges_early(config, id))
 }

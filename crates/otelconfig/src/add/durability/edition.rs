@@ -1,6 +1,7 @@
 //! Which rules generated a stored file. Overlays extend a file by its own rules, so that upgrading Muster changes no hash.
 
 use super::batching::sends_protobuf;
+use super::routing;
 use crate::value::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,8 +45,14 @@ pub fn why_outdated(file: &str) -> Option<&'static str> {
     }
 }
 
-/// Why to generate a file again that release 0.5.0 gave batch sizes which do not hold on the wire. `config` includes it.
-pub fn why_missized(generated: &Value, config: &Value) -> Option<&'static str> {
+/// As [`why_outdated`], for reasons that only the whole config shows. `config` includes the generated file.
+pub fn why_lossy(generated: &Value, config: &Value) -> Option<&'static str> {
+    if routing::refusing(config).next().is_some() {
+        return Some(
+            "an earlier release generated its `durability` settings, which lose records behind `routing` when a queue is full",
+        );
+    }
+
     let exporters = generated.at(&["exporters"])?.as_map()?;
     let is_missized = |(id, settings): (&String, &Value)| {
         let limit = settings.at(&["sending_queue", "batch", "max_size"]);

@@ -313,7 +313,43 @@ fn only_generated_sizes_that_do_not_hold_on_the_wire_need_a_repair() {
             "{{exporters: {{{id}: {{sending_queue: {{batch: {batch}}}}}}}}}"
         ));
         let config = flow(&format!("{{exporters: {{{id}: {settings}}}}}"));
-        let why = why_missized(&generated, &config);
+        let why = why_lossy(&generated, &config);
         assert_eq!(why.is_some(), is_named, "{id}: {settings}, {batch}");
     }
+}
+
+#[test]
+fn queues_behind_routing_wait_for_room() {
+    let routed = |first: &str, settings: &str| {
+        flow(&format!(
+            "{{receivers: {{filelog: {{}}}}, connectors: {{routing: {{}}, forward: {{}}}},
+              processors: {{batch: {{}}, batch/stays: {{send_batch_max_size: 100}}}},
+              exporters: {{otlp/a: {{endpoint: a, sending_queue: {{{settings}}}}}, otlp/b: {{endpoint: b}}, otlp/all: {{endpoint: all}}}},
+              service: {{pipelines: {{
+                logs: {{receivers: [filelog], exporters: [routing, otlp/all]}},
+                logs/a: {{receivers: [routing], processors: [{first}], exporters: [otlp/a]}},
+                logs/on: {{receivers: [routing], exporters: [forward]}},
+                logs/b: {{receivers: [forward], exporters: [otlp/b]}}}}}}}}"
+        ))
+    };
+
+    for (own, expected) in [
+        (routed("", ""), [true, true, false]),
+        (routed("batch", ""), [true, true, false]),
+        (routed("batch/stays", ""), [false, true, false]),
+        (routed("", "block_on_overflow: false"), [false, true, false]),
+    ] {
+        let generated = in_directory("/data").generate("agent", &own).unwrap();
+        let merged = Value::Map(over(own.as_map().unwrap().clone(), &generated));
+        let waits = |id| {
+            merged.at(&["exporters", id, "sending_queue", "block_on_overflow"])
+                == Some(&Value::Bool(true))
+        };
+
+        assert_eq!(["otlp/a", "otlp/b", "otlp/all"].map(waits), expected);
+        assert_eq!(why_lossy(&Value::Map(generated), &merged), None);
+    }
+
+    let older = routed("", "storage: file_storage/muster");
+    assert!(why_lossy(&flow("{}"), &older).is_some_and(|it| it.contains("routing")));
 }
