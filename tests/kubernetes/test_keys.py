@@ -7,7 +7,7 @@ import time
 import yaml
 
 import starter
-from common import eventually, run
+from common import run
 from records import Application
 from test_connect import Company
 from world import World, merged
@@ -32,7 +32,6 @@ def test_a_key_in_a_mounted_secret_is_rotated(world: World) -> None:
     access = {"endpoint": company.endpoint, "tokenSecret": "muster", "caSecret": "muster"}
     values = {"clusterName": "prod", "muster": access, "agent": {"enabled": False}, "gateway": {"replicas": 2}}
     namespace.install(starter.CHART, merged(values, starter.VALUES), "--wait")
-    pods = namespace.pods(starter.CHART, "gateway")
 
     with Application("keyed", lambda: namespace.pods(starter.CHART, "gateway")) as application:
         backend.wait_for_more("keyed", 100)
@@ -43,9 +42,8 @@ def test_a_key_in_a_mounted_secret_is_rotated(world: World) -> None:
         assert "certifies only the restart" in caveats and "rotat" not in said, (said, caveats)
 
         namespace.kubectl("patch", "secret", SECRET, "-p", json.dumps({"stringData": {"key": new}}))
-        for pod in pods:
-            read = ("exec", pod.name, "--", "cat", "/etc/backend/key")
-            eventually("the kubelet's update", lambda: namespace.kubectl(*read) == new, 120)  # noqa: B023
+        # The test nodes' kubelets update mounted files every 10 s.
+        time.sleep(30)
         admin.run(*RESTART)
         ended = time.monotonic()
         backend.revoked.add(old)

@@ -88,6 +88,9 @@ pub async fn run(args: RestoreArgs) -> Result<(), Failure> {
         ));
     }
     notice("tokens were restored too: repeat any revocations made since the backup");
+    notice(
+        "so were secrets: store and roll out again any key that was replaced since, before you retry agents",
+    );
     Ok(())
 }
 

@@ -11,6 +11,6 @@ export const deliveredKind = (family: string) => (secretName(family) ? 'secret' 
 
 /** No header may end in a line break. A value of several lines, such as a PEM key, stays whole. */
 export function secretValue(text: string): string {
-  const line = text.replace(/[\r\n]+$/, '')
+  const line = text.trimEnd()
   return line.includes('\n') ? text : line
 }

@@ -61,6 +61,9 @@ fn view(
         shared: scope.shared,
         current: head.stable,
         latest: head.latest,
+        target: open
+            .filter(|it| it.roll_back.is_none())
+            .map_or(head.stable, |it| it.to),
         rollout: open.map(|it| it.id.clone()).unwrap_or_default(),
         families: families
             .into_iter()
@@ -140,7 +143,7 @@ impl Api {
             .filter(|it| teams::owns_family(documents, own, it));
         let query = CountHolders {
             secret: qualified(name),
-            wanted: secret.current,
+            wanted: secret.target,
             families: own.map(|_| families.cloned().collect()),
         };
 

@@ -5,7 +5,7 @@
 //! agent has exported since.
 //!
 //! Missing evidence delays a check only for a few intervals. It then passes, and its [`Report`] says what was missing. Only
-//! a flow check that has heard from no member asks.
+//! a flow check that has heard from no member, or that has not seen a new key work, asks.
 
 mod compare;
 mod difference;
@@ -31,7 +31,7 @@ use crate::usage::balance::Balance;
 use crate::usage::components::Signal;
 use crate::usage::episodes::{Episode, Episodes, Fault};
 
-/// Stands among a role's accepted differences once an operator lets its waves pass without metrics.
+/// Stands among a role's accepted differences once an operator lets its waves pass without metrics, or with an untested key.
 pub const WITHOUT_METRICS: &str = "without metrics";
 
 /// Likewise, once an operator lets a return go on although it loses data.
@@ -143,6 +143,8 @@ pub struct Wave {
     pub is_return: bool,
     /// It asks if no updated member sends metrics.
     pub needs_metrics: bool,
+    /// The exporters that send a new key which no backend has accepted yet. Empty if they are unknown.
+    pub untested_key: Option<Vec<String>>,
     pub senders: Senders,
     /// Since when this controller has watched the wave. Samples from before may have been lost in a restart.
     pub watched_ms: u64,

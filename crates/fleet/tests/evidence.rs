@@ -260,6 +260,21 @@ fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
 }
 
 #[test]
+fn a_new_key_asks_until_a_member_has_delivered_with_it() {
+    let asks = |before, after: &[Usage]| {
+        let report = flow(&Wave {
+            untested_key: Some(vec![]),
+            ..canary(before, after)
+        });
+        assert_eq!(report.asks, report.answer != CheckResult::Pass);
+        report.asks
+    };
+
+    assert!(!asks(WELL, &[WELL; 4]));
+    assert!(asks(IDLE, &[IDLE; 4]) && asks(WELL, &[]));
+}
+
+#[test]
 fn a_check_that_hears_from_no_member_asks_unless_that_is_accepted_or_it_may_not() {
     let blind = Wave {
         needs_metrics: true,

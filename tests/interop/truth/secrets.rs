@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use system_tests::states::StateName;
 use system_tests::wait::{eventually_blocking, holds};
 
+use super::backend::Fault;
 use super::defaults::company::{Company, STOCK, Setup};
 use super::sources::{Input, Traffic};
 use crate::fleet::{ARRIVAL, ended, watch};
@@ -210,4 +211,50 @@ fn a_value_arrives_exactly() {
             company.hosts[0].config(),
         )
     });
+}
+
+/// A wrong key is rolled out under an urgent plan while the canary cannot show that it is worse.
+fn assert_reaches_one_host(company: &Company, old: &str) {
+    set(company, &new_key());
+    let end = company.rollout(&["start", SECRET, "--plan=urgent"]);
+
+    assert_ne!(end.rollout.state_name(), "completed");
+    assert!(
+        company
+            .hosts
+            .iter()
+            .filter(|it| !it.config().contains(old))
+            .count()
+            <= 1
+    );
+}
+
+#[test]
+fn a_wrong_key_does_not_pass_idle_collectors() {
+    let (company, [old, _]) = company(&["a-0", "a-1", "b-0"], stored);
+    assert_reaches_one_host(&company, &old);
+}
+
+#[test]
+fn a_wrong_key_does_not_pass_during_an_outage() {
+    let (mut company, [old, _]) = company(&["a-0", "a-1"], stored);
+    under_load(&mut company);
+    company.backend.set(Some(Fault::Unavailable));
+    sleep(Duration::from_secs(25));
+    assert_reaches_one_host(&company, &old);
+}
+
+#[test]
+fn after_the_old_key_is_revoked_only_a_right_one_passes() {
+    let (mut company, [old, new]) = company(&["a-0", "a-1"], stored);
+    under_load(&mut company);
+    company.backend.revoke(&old);
+    sleep(Duration::from_secs(25));
+    assert_reaches_one_host(&company, &old);
+
+    set(&company, &new);
+    company
+        .rollout(&["start", SECRET, "--plan=urgent", "--supersede=restart"])
+        .completed();
+    assert!(company.hosts.iter().all(|it| it.config().contains(&new)));
 }

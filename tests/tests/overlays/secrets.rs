@@ -122,6 +122,25 @@ async fn a_rotation_waits_for_neither_a_pin_nor_an_open_rollout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_is_refused_while_no_agent_could_test_it() {
+    let (scene, _) = scene().await;
+    for name in FAMILIES {
+        json(
+            &scene,
+            &format!("pin set {name} --family {name} -l role={name} --for 1h --reason test"),
+        );
+    }
+    let new = set(&scene, "new");
+
+    let error = scene.refused(&words("rollout start secret/vendor --plan fast --yes"));
+    assert!(error.contains("no canary can test the new key"), "{error}");
+
+    json(&scene, "pin remove web");
+    complete(&scene, SECRET).await;
+    assert_eq!(holders(&scene, &new), 6);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_value_reaches_one_agent() {
     let (scene, first) = scene().await;
     let before = scene.fleet.offers().len();
@@ -209,15 +228,18 @@ async fn a_retired_value_is_in_no_later_backup() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_hash_depends_on_the_value() {
     let (scene, first) = scene().await;
-    let file = scene.server.write("same", &first);
-
-    json(
-        &scene,
-        &format!("secrets set vendor --from-file {}", file.display()),
+    let again = format!(
+        "secrets set vendor --from-file {}",
+        scene.server.write("same", &first).display()
     );
+    assert!(scene.refused(&words(&again)).contains("current version"));
+    set(&scene, "other");
+    complete(&scene, SECRET).await;
+
+    json(&scene, &again);
 
     let versions = json(&scene, "secrets get vendor")["versions"].take();
-    assert_ne!(versions[0]["hash"], versions[1]["hash"]);
+    assert_ne!(versions[0]["hash"], versions[2]["hash"]);
     let before = scene.fleet.offers().len();
     complete(&scene, SECRET).await;
     let offers = scene.fleet.offers();

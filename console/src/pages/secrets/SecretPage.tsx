@@ -69,9 +69,16 @@ function Actions({ secret }: { secret: Secret }) {
   )
 }
 
-function State({ version: { number, retired }, current }: { version: SecretVersion; current: bigint }) {
+function State({
+  version: { number, retired },
+  secret: { current, target },
+}: {
+  version: SecretVersion
+  secret: Secret
+}) {
   if (retired) return <Badge tone="muted" label="retired" />
   if (number === current) return <Badge tone="ok" label="current" />
+  if (number === target) return <Badge tone="warn" label="rolling out" />
   return number > current ? <Badge tone="warn" label="not rolled out" /> : <Badge tone="muted" label="replaced" />
 }
 
@@ -84,7 +91,7 @@ function Versions({ secret, versions, isOwn }: { secret: Secret; versions: Secre
         rowId={({ number }) => String(number)}
         columns={[
           { header: 'Version', cell: ({ number }) => revision(number) },
-          { header: 'State', cell: (version) => <State version={version} current={secret.current} /> },
+          { header: 'State', cell: (version) => <State version={version} secret={secret} /> },
           { header: 'Connected', cell: ({ connected }) => count(connected) },
           { header: 'Away', cell: ({ away }) => count(away) },
           { header: 'Author', cell: ({ author }) => author },
@@ -101,18 +108,19 @@ function Versions({ secret, versions, isOwn }: { secret: Secret; versions: Secre
   )
 }
 
-function Behind({ detail: { behind, behindTotal } }: { detail: SecretDetail }) {
+function Behind({ detail: { secret, behind, behindTotal } }: { detail: SecretDetail }) {
+  const title = `Agents without ${revision(secret?.target ?? 0n)}`
   return (
-    <Card title="Without the current version" aside={plural(behindTotal, 'agent')} flush>
+    <Card title={title} aside={plural(behindTotal, 'agent')} flush>
       <LongTable
-        label="Without the current version"
+        label={title}
         rows={behind}
         rowId={({ uid }) => uid}
         empty={<Empty title="No agent holds another version" />}
         columns={[
           { header: 'Agent', cell: ({ uid, name }) => <Link to={paths.agent(uid)}>{name || uid}</Link> },
           { header: 'Role', cell: ({ family, role }) => <Owner family={family} role={role} /> },
-          { header: 'Version', cell: ({ version }) => (version > 0n ? revision(version) : 'unknown') },
+          { header: 'Version', cell: ({ version }) => (version > 0n ? revision(version) : 'not confirmed') },
           { header: 'Connection', cell: ({ connected }) => (connected ? 'connected' : 'away') },
         ]}
       />

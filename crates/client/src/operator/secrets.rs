@@ -68,7 +68,7 @@ pub enum Command {
 pub struct SetArgs {
     /// Name of the secret
     name: String,
-    /// File with the value; - for stdin. A single line loses its line ending
+    /// File with the value; - for stdin. A single line loses the white space at its end
     #[arg(long, value_name = "FILE", group = "change")]
     from_file: Option<PathBuf>,
     /// Host to which exporters may send it, or a glob such as *.example.com (repeatable)
@@ -175,7 +175,7 @@ async fn store(request: &api::SetSecretRequest, client: &Client) -> Result<api::
 
 /// Editors and `echo` end a line, and no header may contain that ending. A value of several lines, such as a PEM key, stays whole.
 fn value_of(text: &str) -> &str {
-    let line = text.trim_end_matches(['\r', '\n']);
+    let line = text.trim_end();
     if line.contains('\n') { text } else { line }
 }
 
@@ -215,7 +215,7 @@ mod tests {
         for (file, value) in [
             ("key\n", "key"),
             ("key\r\n\r\n", "key"),
-            (" key ", " key "),
+            (" key \n \n", " key"),
             ("a\nb\n", "a\nb\n"),
         ] {
             assert_eq!(value_of(file), value);

@@ -63,6 +63,7 @@ pub fn detail(detail: &api::SecretDetail, style: &Style) -> String {
         let (tone, state) = match it.number {
             _ if it.retired => (Tone::Quiet, "retired"),
             number if number == secret.current => (Tone::Good, "current"),
+            number if number == secret.target => (Tone::InProgress, "rolling out"),
             number if number > secret.current => (Tone::InProgress, "not rolled out"),
             _ => (Tone::Quiet, "replaced"),
         };
@@ -100,7 +101,10 @@ pub fn detail(detail: &api::SecretDetail, style: &Style) -> String {
 
     format!(
         "{facts}\n{versions}{}",
-        style.sections([("Agents without the current version", behind(detail, limit))])
+        style.sections([(
+            &*format!("Agents without version {}", secret.target),
+            behind(detail, limit)
+        )])
     )
 }
 
@@ -110,7 +114,7 @@ fn behind(detail: &api::SecretDetail, limit: usize) -> String {
             name_or_uid(&it.name, &it.uid),
             clean(&format!("{}/{}", it.family, it.role)),
             if it.version == 0 {
-                "unknown".to_owned()
+                "not confirmed".to_owned()
             } else {
                 it.version.to_string()
             },

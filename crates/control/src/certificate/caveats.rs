@@ -24,10 +24,21 @@ pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     let mut caveats = missing_regions(cx, rollout);
     caveats.extend(failures(cx, rollout));
     caveats.extend(super::restarts::caveats(cx, rollout));
-    for rollout in first_completed(cx, rollout).iter().chain([rollout]) {
-        caveats.extend(checks(cx, rollout));
-        caveats.extend(untested(cx, rollout));
+    if let Some(first) = first_completed(cx, rollout) {
+        caveats.extend(checks(cx, &first));
+        let tested = rollout
+            .roles
+            .iter()
+            .filter(|it| !it.wave_ends.is_empty() && !rollout.back);
+        let is_tested = |it: &Caveat| {
+            tested
+                .clone()
+                .any(|role| it.subject == format!("role {}", role.role))
+        };
+        caveats.extend(untested(cx, &first).into_iter().filter(|it| !is_tested(it)));
     }
+    caveats.extend(checks(cx, rollout));
+    caveats.extend(untested(cx, rollout));
     caveats.extend(approvals(cx, rollout));
     caveats.extend(dropped(rollout));
     caveats

@@ -7,11 +7,11 @@ use manifest::Manifest;
 use otelconfig::add::overlay::Overlay;
 use otelconfig::add::secret::{self, VALUE_BYTES_MAX, VALUE_BYTES_MIN, fingerprint};
 use otelconfig::family::check_name;
-use partition::control::overlays::{overlay_to_store, version_in};
+use partition::control::overlays::{is_behind, overlay_to_store, version_in};
 use partition::control::{Doc, Documents, revision_key};
 use partition::ledger::{delete, now_ms, once, put, table};
 use primitives::wording::first_few;
-use proto::api::{RetireSecretRequest, SetSecretRequest};
+use proto::api::{PreviewResponse, RetireSecretRequest, SetSecretRequest};
 use proto::store::{self, RevisionState};
 
 use super::error::Result;
@@ -67,6 +67,24 @@ pub(super) fn check_deliverable(
         ));
     }
     refusal(documents, revision).map_or(Ok(()), |why| Err(Refused::SecretUse(why)))
+}
+
+/// Pins get a new version only after the waves, so some other agent must test it.
+pub(super) fn check_canary(documents: &Documents, shown: &PreviewResponse) -> Result<(), Refused> {
+    let (name, number) = (&shown.family, shown.revision);
+    let is_new = secret::is_qualified(name) && number != documents.stable_number(name);
+    let is_pinned = || {
+        let mut pinned = documents
+            .live_pins()
+            .filter_map(|it| documents.numbered(&it.value.family, it.value.revision));
+        pinned.any(|it| is_behind(it, name, number))
+    };
+    match is_new && shown.members > 0 && shown.changed == 0 && is_pinned() {
+        true => Err(Refused::SecretUse(
+            "every agent that would change is pinned, so no canary can test the new key: end one pin first (`muster pin list`)".to_owned(),
+        )),
+        false => Ok(()),
+    }
 }
 
 /// The revisions that agents can be sent now with any version of `secret/NAME`.
@@ -163,7 +181,7 @@ fn check_team(head: &store::Family, caller: &dyn Caller) -> Result<(), Denied> {
     match caller.teams() {
         Some(teams) if !teams.contains(&head.owner) || is_shared(head) => {
             Err(Denied::OutsideTeam(format!(
-                "secret {} would be shared, or would not belong to a team of {}: ask an operator whose role is not limited to a team",
+                "secret {} is or would be shared, or outside the teams of {}: ask an operator whose role is not limited to a team",
                 secret::unqualified(&head.name),
                 caller.name()
             )))
@@ -241,12 +259,24 @@ fn add_version(
         .into());
     }
 
+    // The old key, given by mistake, would pass every gate and then be revoked.
+    let is_used = users(documents, &head.name).next().is_some();
+    if is_used
+        && documents
+            .secret_values
+            .equals(&head.name, head.stable, value)
+    {
+        let name = secret::unqualified(&head.name);
+        return Err(Refused::SecretUse(format!(
+            "that is the value of the current version of secret {name} already"
+        ))
+        .into());
+    }
+
     head.latest += 1;
     let mut state = RevisionState::Validated;
     // No agent could test the version of a secret that no family uses.
-    if users(documents, &head.name).next().is_none()
-        && objects::open_rollout(documents, &head.name).is_none()
-    {
+    if !is_used && objects::open_rollout(documents, &head.name).is_none() {
         if let Some(replaced) = documents.numbered(&head.name, head.stable) {
             let state = RevisionState::Superseded.into();
             tx.put(&store::Revision {

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::reasons::{
     describe_blindness, describe_control_group, describe_finding, describe_regression,
+    describe_untested_key,
 };
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
@@ -100,7 +101,7 @@ pub fn flow(wave: &Wave) -> Report {
     let report = senders::judge(wave, report);
     match wave.is_return {
         true => returns::ask_for_new_loss(wave, report),
-        false => ask_if_blind(wave, report),
+        false => ask_if_blind(wave, ask_if_key_is_untested(wave, &members, report)),
     }
 }
 
@@ -131,6 +132,34 @@ fn ask_if_blind(wave: &Wave, mut report: Report) -> Report {
 
     report.asks = true;
     report.with(CheckResult::Inconclusive, describe_blindness(updated))
+}
+
+/// A wrong key changes nothing on an idle collector, during an outage, or once the old key is revoked. Every collector
+/// would get it, so this asks under an urgent plan too.
+fn ask_if_key_is_untested(wave: &Wave, members: &[Member<'_>], mut report: Report) -> Report {
+    let Some(senders) = wave.untested_key.as_ref().filter(|_| !wave.has_passed) else {
+        return report;
+    };
+    let has_sent = |balance: &Balance| {
+        let mut destinations = balance.signals.iter().flat_map(|it| &it.destinations);
+        senders.is_empty()
+            || destinations.any(|it| {
+                it.traffic.records > 0.0 && it.exporters.iter().any(|id| senders.contains(id))
+            })
+    };
+    let has_tested = |it: &Member<'_>| {
+        matches!(it.status, Status::Passed | Status::Unverifiable)
+            && it.agent.balance.as_ref().is_none_or(has_sent)
+    };
+
+    let is_updated = |it: &Agent| matches!(it.progress, Progress::Running { .. });
+    let updated = count(wave.members.iter().filter(|it| is_updated(it)));
+    if updated == 0 || report.answer != CheckResult::Pass || members.iter().any(has_tested) {
+        return report;
+    }
+
+    report.asks = true;
+    report.with(CheckResult::Inconclusive, describe_untested_key(updated))
 }
 
 /// A member whose config stays the same, as in a renamed role, goes on exporting from its old process.

@@ -42,6 +42,14 @@ pub fn describe_blindness(updated: u32) -> String {
     )
 }
 
+/// As [`describe_blindness`], in the rollout of a secret.
+pub fn describe_untested_key(updated: u32) -> String {
+    format!(
+        "No backend is known to have accepted the new key from {}. The key may be wrong, the backend down, or the collector idle",
+        plural(updated.into(), "updated agent")
+    )
+}
+
 /// What happens to the data, and what the component does.
 fn fault(loss: &Episode) -> (&'static str, String) {
     let (component, percent) = (loss.component(), (loss.share() * 100.0).ceil());

@@ -21,7 +21,7 @@ pub(crate) use difference::describe_finding;
 pub use difference::{describe_change, describe_unchanged};
 pub(crate) use gate::{
     describe_blindness, describe_control_group, describe_loss, describe_regression,
-    describe_samples, describe_senders,
+    describe_samples, describe_senders, describe_untested_key,
 };
 pub use waiting::Waiting;
 

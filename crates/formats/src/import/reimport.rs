@@ -9,8 +9,9 @@ mod tests;
 use std::collections::BTreeSet;
 
 use itertools::Itertools;
+use otelconfig::add::secret;
 use otelconfig::family::split_owner;
-use otelconfig::read::redact::redact;
+use otelconfig::read::redact::{literal_secrets, redact};
 use otelconfig::value::{Path, Value};
 use proto::api::Manifest;
 
@@ -55,6 +56,8 @@ pub struct Comparison<'m> {
     pub changes: Vec<Change>,
     /// False for a family that was not imported from a file, or whose comment was deleted. Every difference is then a conflict.
     pub has_record: bool,
+    /// The source's literal keys for which the family has a secret. A change of them has no effect, and cannot be noticed.
+    pub replaced_keys: Vec<Path>,
     file: FamilyFile<'m>,
     role: Path,
     source: Record,
@@ -78,6 +81,13 @@ pub fn compare<'m>(
         true => pod_logs::with_first_lines(source),
         false => source.clone(),
     };
+
+    let mut replaced_keys = literal_secrets(source);
+    replaced_keys.retain(|it| {
+        own.get(it)
+            .and_then(Value::as_str)
+            .is_some_and(secret::may_refer)
+    });
 
     let visible = |config: &Value| match is_redacted {
         true => record::entries(&redact(config)),
@@ -118,6 +128,7 @@ pub fn compare<'m>(
     Ok(Comparison {
         changes,
         has_record: imported.is_some(),
+        replaced_keys,
         file,
         role,
         source,

@@ -13,7 +13,7 @@ use super::variables::placeholders;
 use crate::family::{ConfigFile, ConfigMap};
 use crate::value::Value;
 
-pub use hosts::{Literal, Misuse, literals, misuses, remove_exporters};
+pub use hosts::{Literal, Misuse, literals, misuses, remove_exporters, senders};
 
 /// Before a secret's name wherever a family's name is accepted.
 pub const PREFIX: &str = "secret/";

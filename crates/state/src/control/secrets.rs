@@ -55,6 +55,10 @@ impl Values {
         self.get(name, number).is_some()
     }
 
+    pub fn equals(&self, name: &str, number: u64, value: &str) -> bool {
+        self.get(name, number) == Some(value)
+    }
+
     fn get(&self, name: &str, number: u64) -> Option<&str> {
         let stored = self.all.get(&(secret::qualified(name), number))?;
         Some(stored.value.value.as_str()).filter(|it| !it.is_empty())

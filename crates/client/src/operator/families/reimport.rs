@@ -169,6 +169,14 @@ fn merge(
     if has_other_pods && args.check {
         return Err(Failure::new(Code::NotCovered, OTHER_PODS).hint(WRITE_VALUES));
     }
+    if let Some(path) = comparison.replaced_keys.first().filter(|_| args.check) {
+        let message = format!(
+            "the source's key in {} has no effect, because {family} uses a secret there",
+            clean(&path.to_string())
+        );
+        let hint = "write the family's ${secret:NAME} in its place, and change the key with `muster secrets set NAME`";
+        return Err(Failure::new(Code::NotCovered, message).hint(hint));
+    }
     if comparison.changes.is_empty() {
         notice(format_args!("{family} has every change of its source"));
     } else if args.check {

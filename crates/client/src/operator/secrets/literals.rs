@@ -52,6 +52,13 @@ pub async fn store(
         };
         let stored = super::store(&request, client).await?;
         notice(crate::render::secrets::stored(&stored, true).trim_end());
+        let is_alike = |it: &&api::Secret| it.hosts.iter().any(|host| stored.hosts.contains(host));
+        if let Some(other) = taken.iter().find(is_alike) {
+            let (new, other) = (clean(&stored.name), clean(&other.name));
+            notice(format_args!(
+                "secret {other} is for that host too. If it has the same key, refer to it in place of {new}, so that one rollout replaces both"
+            ));
+        }
         replacements.extend(key.replacements(&stored.name));
         taken.push(stored);
     }

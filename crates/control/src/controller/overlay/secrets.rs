@@ -36,15 +36,6 @@ pub(super) async fn awaits_holders(
     } else {
         parent.to
     };
-    if let Some(change) = move_pins(documents, parent, wanted) {
-        cx.propose_in_turn(change).await?;
-        return Ok(true);
-    }
-
-    let ends = newest_children(documents, parent).map(|it| it.value.ended_ms);
-    if now_ms() > ends.fold(parent.started_ms, u64::max) + WAIT_MS {
-        return Ok(false);
-    }
     let query = CountHolders {
         secret: parent.family.clone(),
         wanted,
@@ -53,8 +44,26 @@ pub(super) async fn awaits_holders(
     // A partition that has yet to see the moved pins would count no agent as updating.
     cx.sync_all().await;
     let shared = cx.clone();
-    let read = partition::runtime::unblock(move || query.read(&shared).updating);
-    let agents = read.await.unwrap_or(0);
+    let read = partition::runtime::unblock(move || query.read(&shared));
+    let holders = read.await.unwrap_or_default();
+
+    // The others may have been pinned since the start, so that no agent has tested the version.
+    let is_tested = parent.roll_back.is_some()
+        || holders.by_version.contains_key(&wanted)
+        || holders.behind_total == 0;
+    if let Some(change) = is_tested
+        .then(|| move_pins(documents, parent, wanted))
+        .flatten()
+    {
+        cx.propose_in_turn(change).await?;
+        return Ok(true);
+    }
+
+    let ends = newest_children(documents, parent).map(|it| it.value.ended_ms);
+    if now_ms() > ends.fold(parent.started_ms, u64::max) + WAIT_MS {
+        return Ok(false);
+    }
+    let agents = holders.updating;
     if agents > 0 {
         cx.waiting.write(
             &parent.id,

@@ -28,11 +28,12 @@ const TOP_UP_MS: u64 = 10_000;
 pub(super) struct WaveReplies<'a> {
     sample: Cow<'a, store::WaveSample>,
     checks: Vec<Check>,
-    /// See [`evidence::Wave`] for these four.
+    /// See [`evidence::Wave`] for these five.
     accepted: BTreeSet<String>,
     may_ask: bool,
     is_return: bool,
     needs_metrics: bool,
+    untested_key: Option<Vec<String>>,
     members: Vec<Agent>,
     extra: Vec<Agent>,
     control: Vec<Agent>,
@@ -96,6 +97,9 @@ impl WaveMeasurement {
         let is_return = is_enforced && stored.back && stored.parent.is_empty();
 
         let needs_metrics = setup.needs_metrics(cx, stored, role, *wave);
+        let untested_key = is_enforced
+            .then(|| setup.untested_key(cx, stored, role))
+            .flatten();
 
         let checks = Vec::from_iter(gate.checks.into_iter().map(|it| it.check));
         let of_role = stored.samples.iter().filter(|it| it.role == *role);
@@ -141,6 +145,7 @@ impl WaveMeasurement {
                 may_ask,
                 is_return,
                 needs_metrics,
+                untested_key,
                 members,
                 extra,
                 control,
@@ -222,6 +227,7 @@ impl WaveMeasurement {
             may_ask,
             is_return,
             needs_metrics,
+            untested_key,
             control,
             leaks,
             ..
@@ -242,6 +248,7 @@ impl WaveMeasurement {
             may_ask,
             is_return,
             needs_metrics,
+            untested_key,
             senders: senders.cloned().unwrap_or_default(),
             has_passed: sample.passed,
             watched_ms: self.watched_ms,

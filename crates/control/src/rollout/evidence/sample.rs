@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX};
+use crate::revisions::overlay_progress::newest_children;
+use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX, WITHOUT_METRICS};
 use fleet::rollout::{Rollout, State};
 use fleet::usage::components::Signal;
+use otelconfig::add::secret;
 use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
 use partition::client::Batch;
 use partition::control::settings;
 use partition::ledger::now_ms;
 use proto::store::{self, SampledAgent};
+use state::control::config_map;
 use state::control::{metrics_interval_ms, role_metrics_interval_ms};
+use state::partition::merged_config;
 
 use super::leaks::{self, GatedCounter};
 use super::query::ChooseSample;
@@ -91,7 +95,7 @@ impl SampleSettings {
             .or((!self.is_configured()).then_some(DEFAULT_INTERVAL_MS))
     }
 
-    /// Whether a wave asks if none of its members sends metrics. Masking and secrets must not wait for that, and a role whose earlier
+    /// Whether a wave asks if none of its members sends metrics. Masking must not wait for that, a secret has [`Self::untested_key`], and a role whose earlier
     /// waves were measured has shown that the change works.
     pub fn needs_metrics(
         &self,
@@ -118,9 +122,56 @@ impl SampleSettings {
             .get(&stored.parent)
             .map(|it| &it.value.family);
         let mut masking = documents.masking(&self.to).into_iter();
-        !parent.is_some_and(|it| otelconfig::add::secret::is_qualified(it))
+        !parent.is_some_and(|it| secret::is_qualified(it))
             && !masking
                 .any(|(used, _)| Some(&otelconfig::add::overlay::qualified(&used.name)) == parent)
+    }
+
+    /// The role's exporters that send the secret of this rollout's parent, until a wave of any family has tested the new version.
+    pub fn untested_key(
+        &self,
+        cx: &Context,
+        stored: &store::Rollout,
+        role: &str,
+    ) -> Option<Vec<String>> {
+        let documents = cx.control.read();
+        let parent = &documents.rollouts.get(&stored.parent)?.value;
+        let is_new_key = secret::is_qualified(&parent.family)
+            && !parent.back
+            && parent.roll_back.is_none()
+            && parent.from != parent.to;
+        if !is_new_key || !partition::control::expects_metrics(&self.to, role) {
+            return None;
+        }
+
+        let has_tested = |sample: &store::WaveSample| {
+            let has_delivered = || {
+                super::recorded(sample)
+                    .and_then(|it| it.flow)
+                    .is_some_and(|it| it.passed > 0)
+            };
+            sample
+                .accepted_differences
+                .iter()
+                .any(|it| it == WITHOUT_METRICS)
+                || sample.passed && has_delivered()
+        };
+        let children = newest_children(&documents, parent).map(|it| &*it.value);
+        if [stored]
+            .into_iter()
+            .chain(children)
+            .flat_map(|it| &it.samples)
+            .any(has_tested)
+        {
+            return None;
+        }
+
+        let files = self.to.roles.iter().find(|it| it.name == role)?;
+        let config = merged_config(&config_map(&files.config)).unwrap_or_default();
+        Some(secret::senders(
+            &config,
+            secret::unqualified(&parent.family),
+        ))
     }
 
     pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<GatedCounter> {

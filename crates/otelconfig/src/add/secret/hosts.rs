@@ -143,8 +143,8 @@ fn exporters(config: &Value, path: &Path) -> Option<Vec<String>> {
         .filter(|it| !it.is_empty())
 }
 
-/// Takes the exporters that send a secret out of a config.
-pub fn remove_exporters(config: &mut Value, secret: &str) {
+/// The IDs of the exporters that send a secret.
+pub fn senders(config: &Value, secret: &str) -> Vec<String> {
     let refers = |value: &Value| {
         value
             .as_str()
@@ -154,11 +154,15 @@ pub fn remove_exporters(config: &mut Value, secret: &str) {
         .leaves()
         .into_iter()
         .filter(|(_, value)| refers(value));
-    let ids = Vec::from_iter(
-        settings
-            .filter_map(|(path, _)| exporters(config, &path))
-            .flatten(),
-    );
+    settings
+        .filter_map(|(path, _)| exporters(config, &path))
+        .flatten()
+        .collect()
+}
+
+/// Takes the [`senders`] of a secret out of a config.
+pub fn remove_exporters(config: &mut Value, secret: &str) {
+    let ids = senders(config, secret);
     write::retain_components(config, Kind::Exporter, |id| ids.iter().all(|it| it != id));
 }
 
