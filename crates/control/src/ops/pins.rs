@@ -79,7 +79,7 @@ pub async fn set(
 fn use_current_secrets(tx: &mut Transaction<'_>, pin: &mut Pin) -> Result<()> {
     let named = lookup::revision(tx.documents, &pin.family, pin.revision)?;
     let current = with_current_secrets(tx.documents, named).map_err(crate::preview::Error::from)?;
-    super::secrets::check_deliverable(tx.documents, &current)?;
+    crate::revisions::secrets::check_deliverable(tx.documents, &current)?;
 
     if current.number != named.number {
         (pin.revision, pin.earlier_forms) = (current.number, vec![named.number]);

@@ -119,7 +119,7 @@ pub(super) async fn compute(
 
 /// Refuses a family's rollout that would interrupt an overlay, take agents away from one, or misuse a secret.
 pub(super) fn check_overlays(documents: &Documents, preview: &Preview) -> Result<(), Refused> {
-    super::secrets::check_deliverable(documents, &preview.revision)?;
+    crate::revisions::secrets::check_deliverable(documents, &preview.revision)?;
     super::secrets::check_canary(documents, &preview.shown)?;
     let family = preview.shown.family.clone();
     let unknown = preview.outlines.iter().find(|(_, it)| it.is_none());

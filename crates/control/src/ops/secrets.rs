@@ -54,21 +54,6 @@ pub(super) fn check_manifests(
     }
 }
 
-/// Refuses a family's revision that would misuse a secret, and a retired version of a secret.
-pub(super) fn check_deliverable(
-    documents: &Documents,
-    revision: &store::Revision,
-) -> Result<(), Refused> {
-    let (name, number) = (&revision.family, revision.number);
-    if secret::is_qualified(name) && !documents.secret_values.has(name, number) {
-        return Err(Refused::RetiredSecret(
-            secret::unqualified(name).to_owned(),
-            number,
-        ));
-    }
-    refusal(documents, revision).map_or(Ok(()), |why| Err(Refused::SecretUse(why)))
-}
-
 /// Pins get a new version only after the waves, so some other agent must test it.
 pub(super) fn check_canary(documents: &Documents, shown: &PreviewResponse) -> Result<(), Refused> {
     let (name, number) = (&shown.family, shown.revision);

@@ -14,6 +14,7 @@ use proto::api::{Finding, FindingKind};
 use proto::store::{self, OverlayUse};
 
 use super::checks;
+use crate::documents::refusals::Refused;
 
 /// The secrets that these roles refer to, as `secret/NAME`.
 fn names(roles: &[Role], variables: Option<&Variables>) -> BTreeSet<String> {
@@ -136,6 +137,21 @@ pub(crate) fn refusal(documents: &Documents, revision: &store::Revision) -> Opti
         .filter(|it| !documents.secret_values.has(&it.name, it.version));
     errors.extend(retired.map(|it| format!("version {} of {} is retired", it.version, it.name)));
     (!errors.is_empty()).then(|| checks::summed(&errors))
+}
+
+/// Refuses a family's revision that would misuse a secret, and a retired version of a secret.
+pub(crate) fn check_deliverable(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Result<(), Refused> {
+    let (name, number) = (&revision.family, revision.number);
+    if secret::is_qualified(name) && !documents.secret_values.has(name, number) {
+        return Err(Refused::RetiredSecret(
+            secret::unqualified(name).to_owned(),
+            number,
+        ));
+    }
+    refusal(documents, revision).map_or(Ok(()), |why| Err(Refused::SecretUse(why)))
 }
 
 /// Leaves out the references to secrets that never existed. A revision from before 0.7.0 can mean a provider of its own.

@@ -6,6 +6,7 @@ use super::search::SearchArgs;
 use super::usage::{Scope, TopArgs};
 use crate::operator::list_watch::WatchOption;
 use crate::operator::moment::Moment;
+use crate::operator::rollout::Until;
 
 const LIST_EXAMPLES: &str = "\
 Examples:
@@ -111,8 +112,8 @@ pub enum Command {
         yes: bool,
     },
     /// Restart the collectors of the selected agents, in gated waves
-    #[command(after_help = super::restart::EXAMPLES)]
-    Restart(super::restart::RestartArgs),
+    #[command(after_help = RESTART_EXAMPLES)]
+    Restart(RestartArgs),
     /// Delete agent records; an agent that is still running registers again as new
     #[command(
         after_help = "Examples:\n  muster agents forget old-web-1\n  muster agents forget --state absent\n  muster agents forget --state lost -l 'env = dev' --yes"
@@ -324,4 +325,36 @@ pub struct CountArgs {
     pub state: String,
     #[command(flatten)]
     pub search: SearchArgs,
+}
+
+const RESTART_EXAMPLES: &str = "\
+A collector reads its ${file:…} references again when it restarts. Each family's agents go in the waves
+of the plan, and a failed gate holds the rest. A single agent restarts at once, and so do those that are
+unhealthy or have no family.
+
+Examples:
+  muster agents restart web-1
+  muster agents restart -l 'role = gateway, region = eu-1' --wait
+  muster agents restart -l 'role = gateway' --plan urgent --wait";
+
+#[derive(clap::Args)]
+pub struct RestartArgs {
+    #[command(flatten)]
+    pub selection: Selection,
+    /// Plan for the waves [default: default]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub plan: String,
+    /// Restart all of them at once, without waves or gates
+    #[arg(long, conflicts_with_all = ["plan", "wait"])]
+    pub now: bool,
+    /// Follow the rollouts until they end
+    #[arg(long)]
+    pub wait: bool,
+    #[command(flatten)]
+    pub until: Until,
 }

@@ -3,45 +3,13 @@
 use proto::api;
 
 use super::actions::{Effect, changed, select};
-use super::args::Selection;
+use super::args::RestartArgs;
 use crate::exit::Failure;
 use crate::operator::client::{Agents, Client, idempotency_key};
-use crate::operator::rollout::{self, Until};
+use crate::operator::rollout;
 use crate::operator::watch;
 use crate::output::{Output, notice};
 use crate::render::text::clean;
-
-pub const EXAMPLES: &str = "\
-A collector reads its ${file:…} references again when it restarts. Each family's agents go in the waves
-of the plan, and a failed gate holds the rest. A single agent restarts at once, and so do those that are
-unhealthy or have no family.
-
-Examples:
-  muster agents restart web-1
-  muster agents restart -l 'role = gateway, region = eu-1' --wait
-  muster agents restart -l 'role = gateway' --plan urgent --wait";
-
-#[derive(clap::Args)]
-pub struct RestartArgs {
-    #[command(flatten)]
-    selection: Selection,
-    /// Plan for the waves [default: default]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    plan: String,
-    /// Restart all of them at once, without waves or gates
-    #[arg(long, conflicts_with_all = ["plan", "wait"])]
-    now: bool,
-    /// Follow the rollouts until they end
-    #[arg(long)]
-    wait: bool,
-    #[command(flatten)]
-    until: Until,
-}
 
 pub async fn run(args: RestartArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let (uids, selector) = select(
