@@ -1,4 +1,4 @@
-//! Nobody reads a secret's value back, and a team uses only its own secrets.
+//! No role can read a secret's value, and a team can use only its own secrets.
 
 use prost_types::DescriptorProto;
 use proto::opamp::{AgentToServer, ComponentHealth};
