@@ -237,7 +237,9 @@ impl Cluster {
 
     /// What a node has on disk is gone; it runs on until it is killed.
     pub fn lose_data(&self, node: u64) {
-        std::fs::remove_dir_all(self.data.join(format!("node-{node}"))).unwrap();
+        // One rename is atomic. A recursive removal fails if the node creates a file meanwhile.
+        let directory = self.data.join(format!("node-{node}"));
+        std::fs::rename(directory, self.data.join(format!("lost-{node}"))).unwrap();
     }
 
     /// The command line of an operator, at the first gateway.
