@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 29] = [
+const FILES: [&str; 31] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 29] = [
     "muster/store/v1/enrolment.proto",
     "muster/store/v1/overlays.proto",
     "muster/store/v1/leaks.proto",
+    "muster/store/v1/tenants.proto",
     "muster/v1/types.proto",
     "muster/v1/overlay_types.proto",
     "muster/v1/change_types.proto",
@@ -33,6 +34,7 @@ const FILES: [&str; 29] = [
     "muster/v1/leaks.proto",
     "muster/v1/overlays.proto",
     "muster/v1/secrets.proto",
+    "muster/v1/tenants.proto",
     "muster/v1/authoring.proto",
     "muster/v1/upgrades.proto",
 ];

@@ -6,7 +6,7 @@ use itertools::Itertools;
 #[rustfmt::skip]
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Start", &["demo", "serve", "connect", "supervisor-config", "enroll", "context", "login", "logout", "whoami"]),
-    ("Write", &["add", "remove", "lint", "diff", "test", "apply", "edit", "export", "families", "overlays", "secrets"]),
+    ("Write", &["add", "remove", "lint", "diff", "test", "apply", "edit", "export", "families", "overlays", "secrets", "tenants"]),
     ("Roll out", &["preview", "rollout", "plans", "budget", "upgrade"]),
     ("Inspect", &["status", "agents", "flows", "leaks", "compliance", "coverage", "audit"]),
     ("Control", &["approve", "reject", "freeze", "pin", "policies", "sources", "adopt"]),

@@ -75,6 +75,12 @@ OTHER_BASES: dict[str, dict[str, Any]] = {
         "metadata": {"name": "schema-test"},
         "spec": {"sensitive": {"action": "mask", "patterns": [PATTERN], **RULES}, "exceptions": [EXCEPTION]},
     },
+    "Shared": {
+        "kind": "Family",
+        "metadata": {"name": "schema-test"},
+        "spec": {"roles": [{**ROLE, "tenants": {"grants": {"shop": {"namespaces": ["shop"]}}}}]},
+    },
+    "Tenant": {"metadata": {"name": "shop"}, "spec": {"family": "schema-test", "steps": [{"recipe": "parse-json"}]}},
     "Test": {
         "metadata": {"name": "schema-test"},
         "spec": {"family": "web", "role": "agent", "inputFile": "in.json", "exporters": {"nop": {"records": 1}}},
@@ -220,6 +226,10 @@ LEVELS = {
     "family": "Family.spec",
     "role": "Family.spec.roles.0",
     "addon": "Family.spec.roles.0.addons.0",
+    "tenancy": "Shared.spec.roles.0.tenants",
+    "grant": "Shared.spec.roles.0.tenants.grants.shop",
+    "tenant": "Tenant.spec",
+    "step": "Tenant.spec.steps.0",
     "collector": "Family.spec.roles.0.collector",
     "package": "Family.spec.roles.0.collector.packages.0",
     "policy": "Family.spec.policies.0",
@@ -302,7 +312,7 @@ class ManifestSchemaTest(unittest.TestCase):
         pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
         in_pages = [(page, each) for page in pages for each in manifests_in_page(page)]
         self.assertEqual({manifest["kind"] for _, manifest in in_files}, {"Family", "Overlay", "Plan"})
-        self.assertEqual({manifest["kind"] for _, manifest in in_pages}, {*BASES, "Test"})
+        self.assertEqual({manifest["kind"] for _, manifest in in_pages}, {*BASES, "Tenant", "Test"})
         for path, manifest in in_files + in_pages:
             with self.subTest(path=str(path.relative_to(ROOT))):
                 self.assertEqual(schema_errors(manifest), [])

@@ -106,6 +106,7 @@ pub use fleet::usage::errors::keeps_detail;
 pub use otelconfig::add::sensitive::branch as counting;
 /// The names that a Supervisor config and the own-metrics reader share.
 pub use otelconfig::add::telemetry;
+pub use otelconfig::add::tenant;
 /// The duration grammar, for crates that do not depend on `fleet`.
 pub use primitives::duration;
 
@@ -132,3 +133,11 @@ pub mod yaml;
 
 /// Descriptors of every `.proto` file, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// A stored step of a tenant as it is composed.
+pub fn tenant_step(stored: &store::TenantStep) -> tenant::Step {
+    tenant::Step {
+        signals: stored.signals.clone(),
+        config: yaml::parse(&stored.config).unwrap_or_default(),
+    }
+}

@@ -456,6 +456,7 @@ fn bodies_of_format_1_are_frozen() {
 #[test]
 fn transitions_are_frozen() {
     let transition = store::Transition {
+        hash: vec![],
         at_ms: 1_700_000_000_000,
         kind: text("healthy"),
         from: text("unhealthy"),
@@ -589,6 +590,7 @@ fn role() -> store::Role {
         content_type: text("text/yaml"),
     };
     store::Role {
+        tenants: Default::default(),
         name: text("agent"),
         selector: text("role = agent"),
         after: texts(&["gateway"]),
@@ -728,6 +730,7 @@ fn rollouts_are_frozen() {
         lost: vec![],
     };
     let rollout = store::Rollout {
+        train: None,
         restart: None,
         beside: String::new(),
         updates_target: false,

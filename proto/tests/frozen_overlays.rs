@@ -20,6 +20,7 @@ fn versions_and_compositions_are_frozen() {
     let revision = store::Revision {
         tests: leak_tests(),
         composition: Some(store::Composition {
+            tenants: Default::default(),
             secrets: vec![],
             authored_hash: vec![1],
             original: 2,

@@ -33,6 +33,7 @@ from . import (
     recovery,
     regions,
     sensitive,
+    tenants,
     updater,
     wave,
 )
@@ -51,7 +52,7 @@ OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, consoles.consoles),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.quarter, evidence.evidence_flood),
-    *(balance.balance, defaults.defaults, updater.updater, growth.rotation),
+    *(balance.balance, defaults.defaults, updater.updater, growth.rotation, tenants.tenants),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 

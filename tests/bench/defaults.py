@@ -4,10 +4,11 @@ import contextlib
 import gzip
 import http.client
 import http.server
+import itertools
 import json
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from . import delivery, manifests, readings, records, servers
@@ -32,8 +33,10 @@ class CountingBackend(Backend):
             CountingBackend.received += gzip.decompress(Backend.last).count(MARK)
 
 
-def delivered_files(server: servers.Muster, name: str, backend_port: int, **settings: object) -> list[Path]:
-    """Rolls a family out to one real Supervisor, and returns the files that it was sent."""
+def delivered_files(
+    server: servers.Muster, name: str, backend_port: int, then: Callable[[], None] = lambda: None, **settings: object
+) -> list[Path]:
+    """Rolls a family out to one real Supervisor, calls `then`, and returns the files that it was sent."""
     programs = server.programs
     reader = {"pull": {"exporter": {"prometheus": {"host": "127.0.0.1", "port": "${env:METRICS_PORT}"}}}}
     config = {
@@ -57,6 +60,7 @@ def delivered_files(server: servers.Muster, name: str, backend_port: int, **sett
         family = manifests.family(name, json.dumps(config), f"host.name = {name}", len(name), **settings)
         server.apply(manifests.CANARY_FIRST + family)
         delivery.roll_out(server, name, "canary-first")
+        then()
         files = server.json("agents", "get", name)["delivered"]
     return [programs.write("collector.yaml", it["body"]) for it in sorted(files, key=lambda it: str(it["name"]))]
 
@@ -68,12 +72,14 @@ def addresses() -> dict[str, str]:
 class Collector:
     """Runs delivered files without their Supervisor, with the variables that it would set."""
 
-    def __init__(self, stack: contextlib.ExitStack, server: servers.Muster, files: list[Path]) -> None:
+    def __init__(
+        self, stack: contextlib.ExitStack, server: servers.Muster, files: list[Path], metrics_url: str = ""
+    ) -> None:
         programs = server.programs
         self.storage = programs.path("storage")
         env = {
             **addresses(),
-            "MUSTER_METRICS_ENDPOINT": f"{server.opamp_urls[0]}/v1/metrics",
+            "MUSTER_METRICS_ENDPOINT": metrics_url or f"{server.opamp_urls[0]}/v1/metrics",
             "MUSTER_STORAGE_DIR": str(self.storage),
         }
         command = [programs.interop / "otelcol-test", *(f"--config={it}" for it in files)]
@@ -84,11 +90,11 @@ class Collector:
         wait_for("the listener", lambda: is_listening(self.address), every_s=0.002, within_s=60)
         self.start_ms = (time.monotonic() - began) * 1000
 
-    def cpu_us_per_record(self, body: bytes, content_type: str, total: int) -> float:
-        """Repeats a request until `total` records are sent, and waits until the backend has them all."""
+    def cpu_us_per_record(self, bodies: list[bytes], content_type: str, total: int) -> float:
+        """Repeats requests of equal size until `total` records are sent, and waits until the backend has them all."""
         before, expected = self.cpu(), CountingBackend.received + total
         with contextlib.closing(http.client.HTTPConnection(self.address)) as connection:
-            for _ in range(total // body.count(MARK)):
+            for body in itertools.islice(itertools.cycle(bodies), total // bodies[0].count(MARK)):
                 connection.request("POST", "/v1/logs", body, {"content-type": content_type})
                 response = connection.getresponse()
                 response.read()
@@ -97,12 +103,17 @@ class Collector:
         wait_for("every record", lambda: CountingBackend.received >= expected, every_s=0.05)
         return (self.cpu() - before) * 1e6 / total
 
-    def encoded(self, size: int) -> bytes:
-        """A request of `size` log records, which the collector converts to protobuf."""
-        request = records.requests()["logs"]
-        del request["resourceLogs"][0]["scopeLogs"][0]["logRecords"][size:]
-        self.cpu_us_per_record(json.dumps(request).encode(), "application/json", size)
+    def encoded(self, request: records.Json) -> bytes:
+        """Has the collector convert a request of logs to protobuf."""
+        body = json.dumps(request).encode()
+        self.cpu_us_per_record([body], "application/json", body.count(MARK))
         return gzip.decompress(Backend.last)
+
+
+def first_logs(size: int) -> records.Json:
+    request = records.requests()["logs"]
+    del request["resourceLogs"][0]["scopeLogs"][0]["logRecords"][size:]
+    return request
 
 
 def compared(name: str, rounds: list[list[float]]) -> Iterator[Figure]:
@@ -142,8 +153,8 @@ def defaults(programs: Programs) -> Iterator[Figure]:
         yield from compared("idle memory, MiB", [[readings.resident_kib(it.pid) / 1024 for it in sides]])
 
         for size, total in ((records.BATCH, RECORDS), (10, RECORDS // 5)):
-            body = sides[0].encoded(size)
+            body = sides[0].encoded(first_logs(size))
             # The first round grows the heaps and the queue's file.
-            rounds = [[it.cpu_us_per_record(body, PROTOBUF, total) for it in sides] for _ in range(ROUNDS + 1)]
+            rounds = [[it.cpu_us_per_record([body], PROTOBUF, total) for it in sides] for _ in range(ROUNDS + 1)]
             yield from compared(f"{size} records a request, µs per record", rounds[1:])
         yield from compared("peak memory, MiB", [[readings.peak_kib(it.pid) / 1024 for it in sides]])

@@ -40,7 +40,9 @@ CANARY_FIRST = plan("canary-first", "1", "100%")
 def family(name: str, config: str, selector: str = "role = agent", precedence: int = 1, **settings: object) -> str:
     """Simulated agents send no own metrics unless `telemetry` asks for them. `None` leaves a setting to its default."""
     given = {key: it for key, it in {"telemetry": False, **settings}.items() if it is not None}
-    spec = {"precedence": precedence, **given, "roles": [{"name": "agent", "selector": selector, "config": config}]}
+    of_role = {"tenants": given.pop("tenants")} if "tenants" in given else {}
+    role = {"name": "agent", "selector": selector, "config": config, **of_role}
+    spec = {"precedence": precedence, **given, "roles": [role]}
     return f"{HEAD}kind: Family\nmetadata: {{name: {name}}}\nspec: {json.dumps(spec)}\n"
 
 

@@ -98,6 +98,9 @@ class Backend(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         Backend.last = self.rfile.read(int(self.headers["content-length"]))
+        self.accept()
+
+    def accept(self) -> None:
         self.send_response(200)
         self.send_header("content-length", "0")
         self.end_headers()

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use system_tests::cli::{Cli, Output};
+use system_tests::cluster::Cluster;
 use system_tests::manifest::plan;
 use system_tests::server::Server;
 use system_tests::states::StateName;
@@ -24,6 +25,8 @@ pub struct Site {
     pub server: Server,
     /// Set with `--require-tokens`.
     pub admin_token: Option<String>,
+    /// Where its Supervisors connect.
+    endpoint: String,
 }
 
 impl Site {
@@ -46,13 +49,25 @@ impl Site {
             cli,
             admin_token,
             home: Home::new(),
+            endpoint: server.ws_url(),
             server,
         };
+        site.apply_plans();
+        site
+    }
+
+    /// Sends commands and new Supervisors to a cluster, in place of the server.
+    pub fn move_to(&mut self, cluster: &Cluster) {
+        self.cli = cluster.cli().with_patience(ROLLOUT);
+        self.endpoint = format!("ws://{}/v1/opamp", cluster.described().gateways[0].opamp);
+        self.apply_plans();
+    }
+
+    fn apply_plans(&self) {
         let waves = ["size: 1, soak: 1s", "size: 100%, soak: 1s"];
         let plans = [plan("all", &waves[1..], ""), plan("canary", &waves, "")].join("---\n");
-        site.cli
-            .ok(&["apply", "-f", &site.file("plan.yaml", &plans)]);
-        site
+        self.cli
+            .ok(&["apply", "-f", &self.file("plan.yaml", &plans)]);
     }
 
     pub fn http_url(&self) -> String {
@@ -92,7 +107,7 @@ impl Site {
             name,
             role: "agent",
             programs: programs(),
-            endpoint: &self.server.ws_url(),
+            endpoint: &self.endpoint,
             token: None,
             authority: None,
             env,

@@ -50,5 +50,6 @@ mod schedules;
 mod secrets;
 mod seeds;
 mod starts;
+mod tenants;
 mod upgrades;
 mod verdicts;

@@ -27,6 +27,7 @@ import test_rendering
 import test_routes
 import test_state
 import test_systemd
+import test_tenants
 import test_verdict
 from pods import Pods
 from world import World
@@ -45,7 +46,7 @@ SUITES = {
         test_rendering,
     ),
     "outages": (test_state, test_connect),
-    "defaults": (test_defaults, test_verdict, test_keys),
+    "defaults": (test_defaults, test_verdict, test_keys, test_tenants),
 }
 # The exit code if the suite has no test of the given names.
 NO_MATCH = 3

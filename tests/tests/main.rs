@@ -14,3 +14,4 @@ mod overlays;
 mod regions;
 mod rollouts;
 mod security;
+mod tenants;

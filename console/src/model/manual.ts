@@ -11,6 +11,7 @@ export const GUIDES = new Map(
     families: 'guides/families',
     overlays: 'guides/overlays',
     secrets: 'guides/secrets',
+    tenants: 'guides/tenants',
     leaks: 'guides/sensitive-data',
     compliance: 'guides/overlays',
     previews: 'guides/rollouts',

@@ -41,10 +41,12 @@ mod secrets;
 mod shared_reads;
 mod status;
 pub mod teams;
+mod tenants;
 mod throughput;
 mod upgrades;
 mod usage;
 mod view_cache;
+mod volume;
 mod watch;
 
 use std::sync::Arc;
@@ -67,6 +69,7 @@ use proto::api::overlay_service_server::OverlayServiceServer;
 use proto::api::proof_service_server::ProofServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
 use proto::api::secret_service_server::SecretServiceServer;
+use proto::api::tenant_service_server::TenantServiceServer;
 use proto::api::upgrade_service_server::UpgradeServiceServer;
 use proto::api::usage_service_server::UsageServiceServer;
 use proto::store;
@@ -84,7 +87,7 @@ pub struct Api {
 }
 
 /// Full names of the services, for health checks.
-pub const SERVICES: [&str; 14] = [
+pub const SERVICES: [&str; 15] = [
     "muster.v1.AgentService",
     "muster.v1.FamilyService",
     "muster.v1.RolloutService",
@@ -97,6 +100,7 @@ pub const SERVICES: [&str; 14] = [
     "muster.v1.NotificationService",
     "muster.v1.OverlayService",
     "muster.v1.SecretService",
+    "muster.v1.TenantService",
     "muster.v1.AuthoringService",
     "muster.v1.UpgradeService",
 ];
@@ -133,6 +137,7 @@ impl Api {
             )
             .add_service(OverlayServiceServer::new(self.clone()))
             .add_service(SecretServiceServer::new(self.clone()))
+            .add_service(TenantServiceServer::new(self.clone()))
             .add_service(
                 AuthoringServiceServer::new(self.clone())
                     .max_decoding_message_size(REQUEST_BYTES_MAX),
@@ -244,6 +249,8 @@ partial!(
     FlowMap,
     LivePipeline,
     SecretDetail,
+    TenantDetail,
+    Volume,
     BatchGetAgentUsageResponse,
     ServerInfoResponse
 );

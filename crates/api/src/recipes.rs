@@ -36,6 +36,7 @@ pub(crate) fn list() -> api::ListRecipesResponse {
         questions: it.questions.iter().map(question).collect(),
         edits_role: it.insert.is_some(),
         category: it.category.clone(),
+        for_tenants: it.for_tenants,
     });
     api::ListRecipesResponse {
         recipes: recipes.collect(),

@@ -211,7 +211,10 @@ pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
         Manifest::Overlay { spec, .. } if has_secrets(&spec.config) => {
             spec.config = without_secrets(&spec.config)
         }
-        Manifest::Budget(_) | Manifest::Overlay { .. } | Manifest::Policy(_) => {}
+        Manifest::Budget(_)
+        | Manifest::Overlay { .. }
+        | Manifest::Policy(_)
+        | Manifest::Tenant(_) => {}
     }
     *manifest != before
 }

@@ -148,6 +148,11 @@ impl Api {
             },
             parent: stored.parent.clone(),
             restart: stored.restart.is_some(),
+            tenants: stored
+                .train
+                .as_ref()
+                .map(|it| it.teams.clone())
+                .unwrap_or_default(),
             skipped_regions: (stored.skipped_regions.iter())
                 .map(|skipped| skipped.region.clone())
                 .collect(),

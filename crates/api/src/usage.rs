@@ -66,6 +66,12 @@ impl UsageService for Api {
         self.sum_fleet(&request, Api::flows).await
     }
 
+    async fn get_volume(&self, request: Request<api::GetVolumeRequest>) -> Reply<api::Volume> {
+        let own = self.operator(&request, Act::Read)?.0.teams;
+        let read = || self.partial(|| self.volume(request.get_ref(), own.as_ref()));
+        heavy::scan(read).await.map(Response::new)
+    }
+
     async fn get_throughput(
         &self,
         request: Request<api::GetThroughputRequest>,

@@ -16,6 +16,7 @@
 //! | Observing | [`rollout`] | One rollout's members, gate evidence, losses and failures, and their form in its document |
 //! | | [`compliance`] | The agents that violate a policy or lack an overlay |
 //! | | [`leaks`] | Records the collectors' counts of sensitive data on each partition's leader, and reads them |
+//! | | [`volume`] | Stores what teams, sources and destinations send each day, and reads it |
 //! | | [`survey`] | What the fleet runs: effective configs, drift, versions and restart risks |
 //! | | [`regions`] | The regions that a rollout needs |
 //! | Revisions | [`revisions`] | Composing, baselines, validation, leak tests, approvals and authority |
@@ -52,6 +53,7 @@ pub mod rollout;
 pub mod survey;
 mod time;
 pub mod typed;
+pub mod volume;
 
 pub use context::Context;
 

@@ -33,6 +33,8 @@ pub mod secrets;
 pub mod sources;
 mod start;
 mod steer;
+mod tenant_manifests;
+pub mod tenants;
 pub mod tokens;
 pub mod transaction;
 pub mod unchecked;

@@ -23,3 +23,4 @@ pub mod overlay_progress;
 pub mod packages;
 pub mod pending_approvals;
 pub mod secrets;
+pub mod tenants;

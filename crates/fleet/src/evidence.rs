@@ -14,6 +14,7 @@ pub mod leaks;
 mod losing;
 mod resources;
 mod senders;
+pub mod tenants;
 
 use std::collections::BTreeSet;
 
@@ -28,8 +29,9 @@ use crate::reasons::{Waiting, describe_samples};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
 use crate::usage::balance::Balance;
-use crate::usage::components::Signal;
+use crate::usage::components::{Key, Signal};
 use crate::usage::episodes::{Episode, Episodes, Fault};
+use crate::usage::tenants::Totals;
 
 /// Stands among a role's accepted differences once an operator lets its waves pass without metrics, or with an untested key.
 pub const WITHOUT_METRICS: &str = "without metrics";
@@ -110,6 +112,9 @@ pub struct Agent {
     pub exporters: Vec<String>,
     /// Of its running collector. `None` if it has too many components.
     pub balance: Option<Balance>,
+    /// The counters of its tenants' steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tenants: Vec<(Key, Totals)>,
 }
 
 /// Whether an agent runs the config that it is sampled for: the revision, or for the control group what it had.
@@ -146,6 +151,7 @@ pub struct Wave {
     /// The exporters that send a new key which no backend has accepted yet. Empty if they are unknown.
     pub untested_key: Option<Vec<String>>,
     pub senders: Senders,
+    pub tenants: tenants::Rules,
     /// Since when this controller has watched the wave. Samples from before may have been lost in a restart.
     pub watched_ms: u64,
     /// The wave has passed. Its baselines are too old to compare rates with.
@@ -250,6 +256,8 @@ pub struct Report {
     pub differences: Vec<Difference>,
     /// It is inconclusive until an operator accepts a difference.
     pub asks: bool,
+    /// The teams whose own changes have failed it, each with a sentence.
+    pub tenants: Vec<(String, String)>,
 }
 
 /// Mean use per agent before and after a revision. If both sides are known, they cover the same agents.
@@ -488,6 +496,7 @@ impl Wave {
             false => describe_samples(&tally, self.interval_ms.is_some()),
         };
         Report {
+            tenants: Default::default(),
             answer: if waits {
                 CheckResult::Inconclusive(summary.clone())
             } else {

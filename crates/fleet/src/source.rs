@@ -14,6 +14,7 @@ pub enum Kind {
     Overlay,
     Plan,
     Policy,
+    Tenant,
 }
 
 /// Displays as `family web`.
@@ -227,12 +228,13 @@ pub fn check_activation(
 
 #[allow(missing_docs)]
 impl Kind {
-    pub const ALL: [Kind; 5] = [
+    pub const ALL: [Kind; 6] = [
         Kind::Budget,
         Kind::Family,
         Kind::Overlay,
         Kind::Plan,
         Kind::Policy,
+        Kind::Tenant,
     ];
 
     pub fn named(self, name: &str) -> Object {

@@ -14,7 +14,9 @@ pub mod outliers;
 pub mod series;
 pub mod status;
 pub mod stream;
+pub mod tenants;
 pub mod touched;
+pub mod volume;
 pub mod watch;
 pub mod wiring;
 

@@ -1,7 +1,8 @@
 id: drop-logs
 title: Drop logs by severity
-description: Drops a role's logs below a severity. Errors and records without a severity stay.
+description: Drops the logs below a severity. Errors and records without a severity stay.
 category: filter
+forTenants: true
 name: low-severity
 questions:
   - {key: below, label: Drop below, default: INFO, choices: [DEBUG, INFO, WARN, ERROR]}

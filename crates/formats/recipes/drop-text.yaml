@@ -1,7 +1,8 @@
 id: drop-text
 title: Drop logs by text
-description: Drops a role's logs that contain a text. Errors stay.
+description: Drops the logs that contain a text. Errors stay.
 category: filter
+forTenants: true
 name: noise
 questions:
   - {key: text, label: Text, help: "Matched as it is written, such as GET /healthz"}

@@ -2,6 +2,7 @@ id: json-log-file
 title: Log file with JSON lines
 description: Reads one JSON object from each line, and makes its fields attributes.
 category: logs
+forTenants: true
 name: json-app
 optional: [resource_detection]
 questions:

@@ -2,6 +2,7 @@ id: log-file
 title: Log file
 description: Reads each new line of a file as one record, with its time and severity.
 category: logs
+forTenants: true
 name: app
 optional: [resource_detection]
 questions:

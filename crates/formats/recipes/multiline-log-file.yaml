@@ -2,6 +2,7 @@ id: multiline-log-file
 title: Log file with multi-line records
 description: Reads a file in which a record, such as a stack trace, has several lines.
 category: logs
+forTenants: true
 name: multiline-app
 optional: [resource_detection]
 questions:

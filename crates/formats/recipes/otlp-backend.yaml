@@ -1,7 +1,8 @@
 id: otlp-backend
 title: Second OTLP backend
-description: Also sends a role's data to another backend, over OTLP/HTTP.
+description: Also sends the data to another backend, over OTLP/HTTP.
 category: backend
+forTenants: true
 name: second
 questions:
   - key: endpoint

@@ -11,6 +11,7 @@ mod question;
 mod remove;
 mod route;
 mod template;
+pub mod tenant;
 #[cfg(test)]
 mod tests;
 
@@ -58,6 +59,9 @@ pub struct Recipe {
     /// Groups the recipes in lists.
     #[serde(default)]
     pub category: String,
+    /// It can be a step of a tenant. Only a built-in recipe is believed.
+    #[serde(default)]
+    pub for_tenants: bool,
     /// Types of processors that are left out where a collector lacks them.
     #[serde(default)]
     optional: Vec<String>,

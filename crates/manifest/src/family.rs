@@ -1,6 +1,7 @@
 //! `kind: Family`.
 
 pub(super) mod reach;
+pub(super) mod tenancy;
 
 use std::collections::BTreeMap;
 
@@ -92,6 +93,7 @@ pub(super) fn family(
             error.to_string(),
         );
     }
+    tenancy::check(&roles, reader);
     for role in &roles {
         drops::check_components(&settings, role, reader);
     }
@@ -308,6 +310,7 @@ fn role(
         "featureGates",
         local_config::KEY,
         addons::KEY,
+        tenancy::KEY,
     ];
     reader.known(map, at, &keys);
     let name = reader.text(map, at, "name");
@@ -332,6 +335,7 @@ fn role(
         collector,
         addons: vec![],
         extras: Extras::default(),
+        tenants: tenancy::read(map, at, reader),
     };
     addons::read(map, at, files, &mut role, reader);
     Some(role)

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
 use otelconfig::add::telemetry::Telemetry;
+use otelconfig::add::tenant::{Grant, Tenancy};
 use otelconfig::add::variables::{Values, Variables};
 use otelconfig::judge::components;
 use otelconfig::judge::leak_test::LeakTest;
@@ -52,8 +53,34 @@ impl FamilySpec {
                 it.feature_gates.join(" ")
             )
         }));
+        parts.extend(
+            self.roles
+                .iter()
+                .filter_map(|it| Some(tenants(&it.name, it.tenants.as_ref()?))),
+        );
         otelconfig::family::revision_hash(self.precedence, &self.roles, &parts)
     }
+}
+
+fn tenants(role: &str, tenancy: &Tenancy) -> String {
+    let Tenancy {
+        plan,
+        every_ms,
+        pipelines,
+        grants,
+    } = tenancy;
+    let grant = |(team, it): (&String, &Grant)| {
+        format!(
+            "\n{team}\t{}\t{}",
+            it.namespaces.join(" "),
+            it.paths.join("\t")
+        )
+    };
+    let grants = String::from_iter(grants.iter().map(grant));
+    format!(
+        "tenants of {role} by plan {plan} every {every_ms} from {}{grants}",
+        pipelines.join("\t")
+    )
 }
 
 fn variables(variables: &Variables) -> String {

@@ -14,7 +14,6 @@ mod exceptions;
 mod family;
 mod fields;
 mod hash;
-mod inline;
 mod leak_tests;
 mod local_config;
 pub mod locate;
@@ -28,6 +27,7 @@ mod scalar;
 mod sensitive;
 mod settings;
 mod telemetry;
+mod tenant;
 pub mod text_diff;
 pub mod variables;
 mod write;
@@ -49,8 +49,9 @@ pub use allowance::Allowance;
 pub use changes::{Edit, change_text, changes, overlay_changes, setting_changes};
 pub use config_files::{delivered_config, written_config};
 pub use family::reach::ConfirmedReach;
-pub use inline::inline;
-pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
+pub use overlay::{
+    ComposeError, compose, compose_with_tenants, exempt_roles, overlay_manifest, trial_config,
+};
 pub use plan::size_text;
 pub use rules::policy_text;
 pub use safeguards::{weakened, weakened_plan};
@@ -58,6 +59,8 @@ pub use sensitive::{generated_manifest, keep_generated, why_outdated};
 pub use settings::{
     drift_name, missing_name, owner_change_name, settings_change, settings_text, versions_text,
 };
+pub use tenant::{STEPS_MAX, TenantSpec, tenant_manifest};
+pub use write::inline::inline;
 pub use write::{files, patch};
 
 use proto::api::FindingKind;
@@ -87,6 +90,8 @@ pub enum Manifest {
     },
     /// Rules for every family.
     Policy(FleetPolicy),
+    /// One team's steps on a shared collector.
+    Tenant(TenantSpec),
 }
 
 /// A family as written.
@@ -304,6 +309,7 @@ fn one(
         "Budget" => budget::budget(map, reader).map(Manifest::Budget),
         "Overlay" => overlay::read(map, files, reader),
         "Policy" => policy::read(map, reader).map(Manifest::Policy),
+        "Tenant" => tenant::read(map, reader).map(Manifest::Tenant),
         "Test" => {
             reader.mistake(
                 "kind",
@@ -314,7 +320,9 @@ fn one(
         kind => {
             reader.mistake(
                 "kind",
-                format!("is `{kind}`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`"),
+                format!(
+                    "is `{kind}`: use `Family`, `Plan`, `Budget`, `Overlay`, `Policy` or `Tenant`"
+                ),
             );
             None
         }

@@ -18,7 +18,7 @@ use super::fields::{given, map, shown, text, texts};
 use super::reader::Reader;
 use super::{Manifest, drops, exceptions, leak_tests, sensitive};
 
-pub use compose::{ComposeError, compose, exempt_roles, trial_config};
+pub use compose::{ComposeError, compose, compose_with_tenants, exempt_roles, trial_config};
 
 /// The config is copied into every role of every selected family.
 const CONFIG_BYTES_MAX: usize = 64 << 10;

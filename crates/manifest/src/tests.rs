@@ -448,7 +448,7 @@ fn a_budget_of_nothing_is_refused() {
         ),
         (
             budget("{}").replace("kind: Budget", "kind: Fleet"),
-            "kind is `Fleet`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`",
+            "kind is `Fleet`: use `Family`, `Plan`, `Budget`, `Overlay`, `Policy` or `Tenant`",
         ),
     ]);
 }

@@ -2,6 +2,8 @@
 //!
 //! What it is not: the author's text. Keys are sorted, comments are gone, and keys that say the default are left out.
 
+pub(super) mod inline;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -57,6 +59,12 @@ pub(super) fn document(manifest: &Manifest, files: Beside<'_>) -> (String, Value
             &*spec.name,
             &*spec.owner,
             super::policy::write(spec),
+        ),
+        Manifest::Tenant(spec) => (
+            "Tenant",
+            &*spec.name,
+            &*spec.team,
+            super::tenant::write(spec),
         ),
     };
     let mut metadata = map([("name", text(name))]);
@@ -181,11 +189,13 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         feature_gates,
         addons,
         extras: _,
+        tenants,
     } = role;
     let config = &addon::with(&super::collector::unmarked(role), &[]);
     let mut fields = map([("name", text(name)), ("selector", shown(selector))]);
     fields.extend(texts("after", after));
     fields.extend(texts("featureGates", feature_gates));
+    fields.extend(tenants.as_ref().map(super::family::tenancy::write));
     if mode == LocalConfig::Replace || local_config::replaces_by_default(role) {
         fields.insert(local_config::KEY.to_owned(), text(mode.name()));
     }

@@ -6,4 +6,5 @@ pub mod overlay;
 pub mod secret;
 pub mod sensitive;
 pub mod telemetry;
+pub mod tenant;
 pub mod variables;

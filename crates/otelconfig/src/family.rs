@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use self::ability::Extras;
 use crate::add::addon::{self, Addon, Hashes};
+use crate::add::tenant::Tenancy;
 use crate::collector::Collector;
 use primitives::digest::Digest;
 use primitives::selector::Selector;
@@ -55,6 +56,9 @@ pub struct Role {
     /// What the server has composed for the agents that can run it. A manifest has none, and peers need none.
     #[serde(skip)]
     pub extras: Extras,
+    /// What it grants to teams. Peers need only the files that result from it.
+    #[serde(skip)]
+    pub tenants: Option<Tenancy>,
 }
 
 /// A gate's ID, with `-` in front to turn it off.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use proto::counting;
 use proto::edge::{ComponentSample, Sample};
 use proto::uid::Uid;
+use proto::{counting, tenant};
 
 use super::counts::{self, Counts, Labels};
 use super::scan::{Decoded, SIGNALS, Value, attribute, each, fields, uid};
 use super::sizes::Sizes;
+use super::tenants;
 use crate::opamp::wire::WireError;
 
 /// Components that are tracked while one collector's metrics are read. Further ones count only in its totals.
@@ -160,8 +161,11 @@ struct Totals<'a> {
     has_queue: bool,
     counts: Counts,
     sizes: Sizes<'a>,
-    components: BTreeMap<ComponentKey<'a>, Component>,
+    components: Components<'a>,
+    tenants: Components<'a>,
 }
+
+type Components<'a> = BTreeMap<ComponentKey<'a>, Component>;
 
 impl<'a> Totals<'a> {
     fn add_metric(&mut self, metric: &'a [u8]) -> Result<(), WireError> {
@@ -222,6 +226,17 @@ impl<'a> Totals<'a> {
                     }
                     return;
                 }
+                if kind != RECEIVER && tenant::team_of(id).is_some() {
+                    if let Some(signal) = signal.or(point.signal) {
+                        add_to_component(
+                            &mut self.tenants,
+                            (kind, point.component, signal),
+                            field,
+                            point,
+                        );
+                    }
+                    return;
+                }
                 self.has_queue |= matches!(field, Field::QueueSize | Field::QueueCapacity);
                 let total = match (kind, field) {
                     (RECEIVER, Field::Passed) => Some(&mut sample.accepted),
@@ -235,24 +250,14 @@ impl<'a> Totals<'a> {
                 }
                 // Profiles have no balance.
                 if let Some(signal) = signal.or(point.signal) {
-                    self.add_to_component((kind, point.component, signal), field, point);
+                    add_to_component(
+                        &mut self.components,
+                        (kind, point.component, signal),
+                        field,
+                        point,
+                    );
                 }
             }
-        }
-    }
-
-    fn add_to_component(&mut self, key: ComponentKey<'a>, field: Field, point: &Point<'a>) {
-        if self.components.len() >= TRACKED_MAX && !self.components.contains_key(&key) {
-            return;
-        }
-        let component = self.components.entry(key).or_default();
-        let add = |sum: &mut u64| *sum = sum.saturating_add(point.value as u64);
-        add(&mut component.values[field as usize]);
-
-        if let (RECEIVER, Field::Passed, Some(at)) = (key.0, field, point.protocol) {
-            let counts = &mut component.by_protocol;
-            counts.resize(counts.len().max(at + 1), 0);
-            add(&mut counts[at]);
         }
     }
 
@@ -266,37 +271,25 @@ impl<'a> Totals<'a> {
         sample.counts = self.counts.finish();
         sample.without_queues = !self.has_queue;
 
-        let mut components = Vec::with_capacity(self.components.len());
-        for ((kind, id, signal), component) in self.components {
-            let [passed, other, not_queued, size, capacity] = component.values;
-            let queue_fill = match capacity {
-                0 => 0.0,
-                _ => (size as f32 / capacity as f32).min(1.0),
-            };
-            sample.queue_fill = sample.queue_fill.max(queue_fill);
+        // An exporter reports its queue although it has never had a record.
+        let active = self
+            .tenants
+            .into_iter()
+            .filter(|(_, it)| it.values[..4] != [0; 4]);
+        sample.tenants = active
+            .filter_map(|(key, it)| it.into_sample(key, &self.sizes))
+            .collect();
 
-            let priority = Priority::of(kind, component.values);
-            let (1..=ID_BYTES_MAX, Ok(id)) = (id.len(), str::from_utf8(id)) else {
-                omit(&mut sample, priority);
-                continue;
-            };
-            let component = ComponentSample {
-                kind,
-                id: id.to_owned(),
-                signal: signal as u32,
-                passed,
-                other: other.saturating_add(not_queued),
-                has_overflowed: not_queued > 0,
-                queue_fill,
-                queue_size: size,
-                bytes: match kind {
-                    EXPORTER => self.sizes.of(id.as_bytes()),
-                    _ => 0,
-                },
-                by_protocol: component.by_protocol,
-            };
-            components.push((priority, component));
+        let mut components = Vec::with_capacity(self.components.len());
+        for (key, component) in self.components {
+            sample.queue_fill = sample.queue_fill.max(component.queue_fill());
+            let priority = Priority::of(key.0, component.values);
+            match component.into_sample(key, &self.sizes) {
+                Some(component) => components.push((priority, component)),
+                None => omit(&mut sample, priority),
+            }
         }
+        components.extend(tenants::folded(&sample.tenants).map(|it| (Priority::Filter, it)));
 
         if components.len() > SHOWN_MAX {
             components.sort_by_key(|it| it.0);
@@ -304,12 +297,64 @@ impl<'a> Totals<'a> {
             for (priority, _) in components.drain(needed.clamp(SHOWN_MAX, COMPONENTS_MAX)..) {
                 omit(&mut sample, priority);
             }
-            components.sort_by(|(_, a), (_, b)| {
-                (a.kind, &a.id, a.signal).cmp(&(b.kind, &b.id, b.signal))
-            });
         }
+        components
+            .sort_by(|(_, a), (_, b)| (a.kind, &a.id, a.signal).cmp(&(b.kind, &b.id, b.signal)));
         sample.components = components.into_iter().map(|it| it.1).collect();
         Some(sample)
+    }
+}
+
+fn add_to_component<'a>(
+    all: &mut Components<'a>,
+    key: ComponentKey<'a>,
+    field: Field,
+    point: &Point<'a>,
+) {
+    if all.len() >= TRACKED_MAX && !all.contains_key(&key) {
+        return;
+    }
+    let component = all.entry(key).or_default();
+    let add = |sum: &mut u64| *sum = sum.saturating_add(point.value as u64);
+    add(&mut component.values[field as usize]);
+
+    if let (RECEIVER, Field::Passed, Some(at)) = (key.0, field, point.protocol) {
+        let counts = &mut component.by_protocol;
+        counts.resize(counts.len().max(at + 1), 0);
+        add(&mut counts[at]);
+    }
+}
+
+impl Component {
+    fn queue_fill(&self) -> f32 {
+        match self.values {
+            [.., 0] => 0.0,
+            [.., size, capacity] => (size as f32 / capacity as f32).min(1.0),
+        }
+    }
+
+    /// `None` if its ID is empty, too long or no text.
+    fn into_sample(
+        self,
+        (kind, id, signal): ComponentKey<'_>,
+        sizes: &Sizes<'_>,
+    ) -> Option<ComponentSample> {
+        let [passed, other, not_queued, queue_size, _] = self.values;
+        let text = str::from_utf8(id)
+            .ok()
+            .filter(|it| (1..=ID_BYTES_MAX).contains(&it.len()))?;
+        Some(ComponentSample {
+            kind,
+            id: text.to_owned(),
+            signal: signal as u32,
+            passed,
+            other: other.saturating_add(not_queued),
+            has_overflowed: not_queued > 0,
+            queue_fill: self.queue_fill(),
+            queue_size,
+            bytes: if kind == EXPORTER { sizes.of(id) } else { 0 },
+            by_protocol: self.by_protocol,
+        })
     }
 }
 

@@ -10,6 +10,7 @@ mod frequent;
 pub mod logs;
 mod scan;
 mod sizes;
+mod tenants;
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};

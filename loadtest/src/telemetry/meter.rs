@@ -96,6 +96,7 @@ impl Pipelines {
         let keys = |(signal, pipeline): (usize, &Value), kind: &str| -> Vec<(String, usize)> {
             let ids = pipeline[kind].as_array().into_iter().flatten();
             ids.filter_map(|id| Some((id.as_str()?.to_owned(), signal)))
+                .filter(|(id, _)| !is_tenants_connector(config, id))
                 .collect()
         };
         let receivers = pipelines
@@ -110,7 +111,8 @@ impl Pipelines {
             ..Pipelines::default()
         };
         for pipeline in pipelines {
-            let flow = share * keys(pipeline, "receivers").len() as f64;
+            let flow = share
+                * (keys(pipeline, "receivers").len() as f64 + routed_share(config, pipeline.1));
             for key in keys(pipeline, "processors") {
                 *all.processors.entry(key).or_default() += flow;
             }
@@ -153,6 +155,28 @@ impl Pipelines {
         });
         Pipelines::of(&serde_json::json!({ "service": { "pipelines": pipelines } }))
     }
+}
+
+fn is_tenants_connector(config: &Value, id: &str) -> bool {
+    id.contains("/muster.tenant") && config["connectors"].get(id).is_some()
+}
+
+/// The part of one receiver's load that a tenant's pipeline gets. All that read one connector share it equally.
+fn routed_share(config: &Value, pipeline: &Value) -> f64 {
+    let inputs = |it: &Value| it["receivers"].as_array().cloned().unwrap_or_default();
+    let all = config["service"]["pipelines"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let readers = |id: &Value| {
+        all.clone()
+            .filter(|(_, it)| inputs(it).contains(id))
+            .count()
+    };
+
+    let routed = inputs(pipeline).into_iter();
+    let routed = routed.filter(|id| is_tenants_connector(config, id.as_str().unwrap_or_default()));
+    routed.map(|id| 1.0 / readers(&id) as f64).sum()
 }
 
 /// Counters, for the whole collector.

@@ -104,7 +104,10 @@ impl Node {
         );
         let mut tasks: JoinSet<()> = partition::tasks::of(&replica, &stop)
             .into_iter()
-            .chain([recorder])
+            .chain([
+                recorder,
+                control::volume::record(replica.clone(), stop.clone()),
+            ])
             .map(|task| supervise::until("partition", stop.clone(), task))
             .collect();
         let core = watchdog::raft_core(replica.storage().group().leadership(), stop.clone());

@@ -1,6 +1,7 @@
 //! An OTLP/HTTP backend that notes every record in the ledger, and fails on demand.
 
 use std::collections::HashMap;
+use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -10,6 +11,7 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::IntoResponse;
+use flate2::read::GzDecoder;
 use prost::Message;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -129,6 +131,7 @@ async fn export(
     headers: HeaderMap,
     body: Bytes,
 ) -> impl IntoResponse {
+    let body = inflated(&headers, body);
     let fault = *backend.fault.lock().unwrap();
     let (status, answer) = match (fault, uri.path()) {
         _ if !backend.authenticate(&headers) => (StatusCode::UNAUTHORIZED, Refused(Misaddressed)),
@@ -165,6 +168,18 @@ async fn export(
         [("content-type", "application/x-protobuf")],
         response(rejected),
     )
+}
+
+fn inflated(headers: &HeaderMap, body: Bytes) -> Bytes {
+    if headers
+        .get("content-encoding")
+        .is_none_or(|it| it != "gzip")
+    {
+        return body;
+    }
+    let mut plain = Vec::new();
+    GzDecoder::new(&*body).read_to_end(&mut plain).unwrap();
+    plain.into()
 }
 
 /// The export response of any signal. It is empty unless records were rejected.

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
@@ -28,6 +28,12 @@ pub enum Input {
     HttpPoints(SocketAddr),
     GrpcLogs(SocketAddr),
     File(PathBuf),
+    /// Lines as a container runtime writes them.
+    PodFile(PathBuf),
+    /// Logs, spans or points as a node's collector forwards them, from this namespace.
+    Forwarded(SocketAddr, &'static str, &'static str),
+    /// As forwarded logs, in JSON bodies whose escapes hide the record and its address until a step decodes them.
+    Escaped(SocketAddr, &'static str),
 }
 
 /// After each `pause`, a source sends `requests` with `records` in each.
@@ -144,56 +150,69 @@ impl Drop for Source {
 impl Input {
     fn signal(&self) -> &'static str {
         match self {
-            Input::HttpLogs(_) | Input::GrpcLogs(_) | Input::File(_) => "logs",
             Input::HttpSpans(_) => "traces",
             Input::HttpPoints(_) => "metrics",
+            Input::Forwarded(_, _, signal) => signal,
+            _ => "logs",
         }
     }
 
     /// Returns whether the records were accepted.
     fn send(&self, texts: &[String], runtime: &Handle) -> bool {
-        let post = |to, request: Value| {
-            matches!(logs::post(to, self.signal(), &request.to_string()), Ok(200))
+        let post = |to, namespace, texts: &[String]| {
+            let request = request(self.signal(), namespace, texts).to_string();
+            matches!(logs::post(to, self.signal(), &request), Ok(200))
         };
+        let each = |line: fn(&String) -> String| Vec::from_iter(texts.iter().map(line));
+
         match self {
-            Input::HttpLogs(to) => {
-                let records: Value = texts
-                    .iter()
-                    .map(|it| json!({"body": {"stringValue": it}}))
-                    .collect();
-                post(
-                    *to,
-                    json!({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]}),
-                )
+            Input::HttpLogs(to) | Input::HttpSpans(to) | Input::HttpPoints(to) => {
+                post(*to, None, texts)
             }
-            Input::HttpSpans(to) => {
-                let spans: Value = texts.iter().map(|it| json!({"name": it})).collect();
-                post(
-                    *to,
-                    json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}),
-                )
-            }
-            Input::HttpPoints(to) => {
-                let attribute = |text| json!({"key": "order", "value": {"stringValue": text}});
-                let point = |text| json!({"asInt": "1", "attributes": [attribute(text)]});
-                let points: Value = texts.iter().map(point).collect();
-                let metric = json!({"name": "orders", "gauge": {"dataPoints": points}});
-                post(
-                    *to,
-                    json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]}),
-                )
-            }
+            Input::Forwarded(to, namespace, _) => post(*to, Some(namespace), texts),
+            Input::Escaped(to, namespace) => post(*to, Some(namespace), &each(|it| escaped(it))),
             Input::GrpcLogs(to) => runtime.block_on(export_over_grpc(*to, texts)).is_ok(),
-            Input::File(path) => {
-                let mut file = File::options()
-                    .create(true)
-                    .append(true)
-                    .open(path)
-                    .unwrap();
-                file.write_all((texts.join("\n") + "\n").as_bytes())
-                    .unwrap();
-                true
-            }
+            Input::File(path) => append(path, texts),
+            Input::PodFile(path) => append(
+                path,
+                &each(|it| format!("2026-03-04T10:11:12.000000000Z stdout F {it}")),
+            ),
+        }
+    }
+}
+
+fn escaped(text: &str) -> String {
+    let escapes = String::from_iter(text.bytes().map(|it| format!("\\u{it:04x}")));
+    format!(r#"{{"message": "{escapes}"}}"#)
+}
+
+fn append(path: &Path, lines: &[String]) -> bool {
+    let file = File::options().create(true).append(true).open(path);
+    let text = lines.join("\n") + "\n";
+    file.unwrap().write_all(text.as_bytes()).unwrap();
+    true
+}
+
+fn request(signal: &str, namespace: Option<&str>, texts: &[String]) -> Value {
+    let attribute = |key, text: &str| json!({"key": key, "value": {"stringValue": text}});
+    let each = |record: &dyn Fn(&str) -> Value| Value::from_iter(texts.iter().map(|it| record(it)));
+    let resource = json!({"attributes": Value::from_iter(namespace.map(|it| attribute("k8s.namespace.name", it)))});
+
+    match signal {
+        "logs" => {
+            let records = each(&|it| json!({"body": {"stringValue": it}}));
+            json!({"resourceLogs": [{"resource": resource, "scopeLogs": [{"logRecords": records}]}]})
+        }
+        "traces" => {
+            let spans = each(&|it| json!({"name": it}));
+            json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]})
+        }
+        _ => {
+            let point =
+                |text: &String| json!({"asInt": "1", "attributes": [attribute("order", text)]});
+            let points = Value::from_iter(texts.iter().map(point));
+            let metric = json!({"name": "orders", "gauge": {"dataPoints": points}});
+            json!({"resourceMetrics": [{"resource": resource, "scopeMetrics": [{"metrics": [metric]}]}]})
         }
     }
 }

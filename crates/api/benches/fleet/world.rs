@@ -166,6 +166,7 @@ pub fn agent(i: usize, delivery: Option<store::Delivery>) -> store::Agent {
 /// The family with revisions 1, which is stable, and 2.
 pub async fn family(node: &Node) {
     let role = |name: &str, after: &[&str], revision: u64| otelconfig::family::Role {
+        tenants: Default::default(),
         name: name.into(),
         selector: Selector::parse(&format!("role = {name}, env in (prod, staging)"))
             .expect("a selector"),

@@ -9,6 +9,7 @@ use proto::opamp::{AgentCapabilities, AvailableComponents, ComponentHealth};
 use proto::{api, store};
 use tonic::Status;
 
+use super::changes::{self, Offer};
 use super::show::{Describe, Described};
 use crate::Api;
 use crate::cursor::Cursor;
@@ -53,7 +54,7 @@ impl Api {
         let conditions = self.report_conditions(&row, agent, &detail.effective);
         shown.add_conditions(conditions);
         detail.agent = Some(self.with_version_warning(shown));
-        detail.history = self.history((partition, uid), 20, "")?.0;
+        detail.history = self.history((partition, uid), (20, ""), None)?.0;
         Ok(detail)
     }
 
@@ -111,10 +112,11 @@ impl Api {
     pub(super) fn history(
         &self,
         (partition, uid): Located,
-        limit: usize,
-        token: &str,
+        (limit, token): (usize, &str),
+        reader: Option<&crate::Actor>,
     ) -> Result<(Vec<api::Transition>, String), Status> {
         let rows = self.node.client(partition).query(&GetHistory(uid))??;
+        let offers = Vec::from_iter(rows.iter().filter_map(|(.., it)| Offer::of(it)));
         let rows = rows.into_iter().rev();
         let (rows, next) = Cursor::new(&["history", &uid.to_string()]).take(
             rows,
@@ -128,8 +130,15 @@ impl Api {
             from: t.from,
             to: t.to,
             detail: t.detail,
+            ..api::Transition::default()
         });
-        Ok((transitions.collect(), next))
+        let mut transitions = Vec::from_iter(transitions);
+
+        if let Some(reader) = reader {
+            let documents = self.node.control.read().clone();
+            changes::describe(&documents, reader.teams.as_ref(), &offers, &mut transitions);
+        }
+        Ok((transitions, next))
     }
 }
 

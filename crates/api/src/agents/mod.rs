@@ -2,6 +2,7 @@
 
 mod addons;
 mod bridge;
+mod changes;
 mod counts;
 mod detail;
 mod drift;
@@ -129,15 +130,20 @@ impl AgentService for Api {
         &self,
         request: Request<api::AgentHistoryRequest>,
     ) -> Reply<api::AgentHistoryResponse> {
-        self.require(&request, Act::Read)?;
+        let caller = self.operator(&request, Act::Read)?.0;
         let request = request.into_inner();
         let (partition, uid) = self.find_to_read(&request.uid)?;
         let limit = match request.limit {
             0 => HISTORY_PAGE_DEFAULT,
             limit => limit as usize,
         };
-        let (transitions, next_page_token) =
-            self.history((partition, uid), limit, &request.page_token)?;
+        let (transitions, next_page_token) = heavy::run(|| {
+            self.history(
+                (partition, uid),
+                (limit, &request.page_token),
+                Some(&caller),
+            )
+        })?;
         Ok(Response::new(api::AgentHistoryResponse {
             uid: uid.to_string(),
             transitions,

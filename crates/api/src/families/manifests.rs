@@ -53,6 +53,18 @@ pub(super) fn export(
             response.source.clone_from(&stored.value.source);
             Manifest::Policy(partition::control::overlays::fleet_policy(&stored.value))
         }
+        Some(Object::Tenant(name)) => {
+            let tenant = documents
+                .tenant(&name)
+                .ok_or_else(|| status(NotFound::Tenant(name)))?;
+            response.version = partition::control::tenants::latest(tenant);
+            response.source.clone_from(&tenant.source);
+            let unstarted = tenant
+                .versions
+                .last()
+                .filter(|it| it.number > tenant.started);
+            manifest::tenant_manifest(tenant, unstarted.or(documents.wanted_version(tenant)))
+        }
         Some(Object::Budget(true)) => {
             let stored = documents.budgets.get(BUDGET_KEY).zip(documents.budget());
             let (stored, budget) = stored.ok_or_else(|| status(NotFound::Budget))?;
@@ -61,8 +73,7 @@ pub(super) fn export(
             Manifest::Budget(budget)
         }
         Some(Object::Budget(false)) | None => {
-            let message =
-                "no object specified: set `family`, `plan`, `overlay`, `policy` or `budget`";
+            let message = "no object specified: set `family`, `plan`, `overlay`, `policy`, `tenant` or `budget`";
             return Err(Status::invalid_argument(message));
         }
     };

@@ -41,7 +41,7 @@ impl Api {
     }
 
     /// Starts no rollout.
-    async fn store_manifests(
+    pub(crate) async fn store_manifests(
         &self,
         request: &api::ApplyRequest,
         operator: &Operator,

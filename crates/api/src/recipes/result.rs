@@ -1,6 +1,6 @@
 //! Whether records pass the sources, filters and backends that a rollout has added.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use control::documents::lookup;
 use control::ops::last_own_change;
@@ -70,11 +70,14 @@ impl Api {
     ) -> Result<api::AdditionResult, Status> {
         let (scope, seen) = self.measure(&rollout.family, running, addition)?;
         let kind = addition.kind.unwrap_or(Kind::Receiver);
+        let saving = self
+            .saving(rollout, &seen)
+            .filter(|_| kind == Kind::Processor);
         let held = match scope.selector.is_some() && seen.active < seen.agents {
             true => targets::held(&self.node, &scope),
             false => Held::default(),
         };
-        let mut sentences = vec![headline(kind, &seen, has_metrics)];
+        let mut sentences = vec![headline(kind, &seen, saving, has_metrics)];
         if seen.blocked > 0 {
             sentences.push(format!(
                 "{} cannot send to the backend",
@@ -93,9 +96,24 @@ impl Api {
             measured: seen.measured,
             active: seen.active,
             records_per_second: seen.records,
-            bytes_per_second: saved_bytes(&seen).filter(|_| kind == Kind::Processor),
+            bytes_per_second: saving.map(|it| it.bytes_per_second),
             blocked: seen.blocked,
             summary: format!("{}: {}", addition.name, sentences.join(". ")),
+        })
+    }
+
+    /// Dropped records are often larger than the others, so their size comes from the gates' comparisons if it can.
+    fn saving(&self, rollout: &store::Rollout, seen: &Throughput) -> Option<Saving> {
+        let waves = control::rollout::evidence::shown(&self.node, rollout).into_values();
+        let size = bytes_per_dropped(&Vec::from_iter(waves.flat_map(|it| it.volumes)));
+
+        let estimate = (seen.sized == seen.active).then_some(seen.bytes);
+        Some(Saving {
+            bytes_per_second: size
+                .map(|it| it * seen.records)
+                .or(estimate)
+                .filter(|_| seen.active > 0)?,
+            is_measured: size.is_some(),
         })
     }
 
@@ -162,11 +180,30 @@ fn newest<'e>(
     own.max_by_key(|it| (it.last_ms, !it.warning))
 }
 
-fn saved_bytes(seen: &Throughput) -> Option<f64> {
-    (seen.active > 0 && seen.sized == seen.active).then_some(seen.bytes)
+/// What a filter keeps from all backends together.
+#[derive(Clone, Copy)]
+struct Saving {
+    bytes_per_second: f64,
+    is_measured: bool,
 }
 
-fn headline(kind: Kind, seen: &Throughput, has_metrics: bool) -> String {
+/// The bytes that the backends no longer get for each record that one of them no longer gets. `None` unless bytes were
+/// counted both before and after.
+fn bytes_per_dropped(volumes: &[api::VolumeChange]) -> Option<f64> {
+    let mut fewer: BTreeMap<_, f64> = BTreeMap::new();
+    for it in volumes {
+        *fewer.entry(&it.destination).or_default() += it.records_before - it.records_after;
+    }
+
+    let records = fewer.into_values().fold(0.0, f64::max);
+    let bytes: f64 = volumes
+        .iter()
+        .filter_map(|it| Some(it.bytes_before? - it.bytes_after?))
+        .sum();
+    (records > 0.0 && bytes > 0.0).then(|| bytes / records)
+}
+
+fn headline(kind: Kind, seen: &Throughput, saving: Option<Saving>, has_metrics: bool) -> String {
     let (all, records) = (plural(seen.agents, "agent"), rate(seen.records));
     let [active, measured] =
         [seen.active, seen.measured].map(|it| format!("{} of {all}", thousands(it)));
@@ -183,11 +220,19 @@ fn headline(kind: Kind, seen: &Throughput, has_metrics: bool) -> String {
                 "drops {records} of {} records a second ({share:.0}%) on {active}",
                 rate(seen.incoming)
             );
-            match saved_bytes(seen) {
+            match saving {
                 None => format!(
                     "{text}. The saving in bytes needs `telemetry.bytes`, and some exported records"
                 ),
-                bytes => format!("{text}, which saves about {} a second", byte_rate(bytes)),
+                Some(it) => format!(
+                    "{text}, which saves about {} a second{}",
+                    byte_rate(Some(it.bytes_per_second)),
+                    if it.is_measured {
+                        ""
+                    } else {
+                        " for each backend, if they are as large as the others"
+                    }
+                ),
             }
         }
         _ if seen.active == 0 => format!("nothing has arrived from {measured}"),
@@ -223,11 +268,29 @@ mod tests {
                 records: 41.2,
                 ..Throughput::default()
             };
-            headline(Kind::Receiver, &seen, has_metrics)
+            headline(Kind::Receiver, &seen, None, has_metrics)
         };
         assert_eq!(line(2, 2, true), "41 records a second from 2 of 2 agents");
         assert_eq!(line(1, 0, true), "nothing has arrived from 1 of 2 agents");
         assert_eq!(line(0, 0, true), "no metrics yet from 2 agents");
         assert!(line(0, 0, false).starts_with("not measured"));
+    }
+
+    #[test]
+    fn a_saving_adds_up_the_backends_and_needs_bytes_from_before() {
+        let volume = |destination: &str, bytes_before| api::VolumeChange {
+            destination: destination.to_owned(),
+            records_before: 50.0,
+            records_after: 40.0,
+            bytes_before,
+            bytes_after: Some(4_700.0),
+            ..Default::default()
+        };
+
+        assert_eq!(
+            bytes_per_dropped(&[volume("a", Some(9_400.0)), volume("b", Some(9_400.0))]),
+            Some(940.0)
+        );
+        assert_eq!(bytes_per_dropped(&[volume("a", None)]), None);
     }
 }

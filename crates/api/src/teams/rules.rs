@@ -96,6 +96,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
             Some(Manifest::Plan(_)) | None => Err(s.refuse("a plan's manifest")),
             Some(Manifest::Overlay(_) | Manifest::Budget(_)) => Err(s.refuse("this manifest")),
             Some(Manifest::Policy(_)) => Ok(()),
+            Some(Manifest::Tenant(name)) => s.tenant(name),
         })),
         "DiffRevisions" => (Read, rule!(Object, DiffRevisionsRequest, |s, r| {
             s.revision(&r.family, r.to).and_then(|()| s.revision(&r.family, r.from))
@@ -159,6 +160,8 @@ fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
             (Act::Read, Rule::InHandler)
         }
         "ListSecrets" | "GetSecret" => (Act::Read, Rule::InHandler),
+        "ListTenants" | "GetTenant" | "GetVolume" => (Act::Read, Rule::InHandler),
+        "ChangeTenant" => (Act::Edit, Rule::InHandler),
         "SetSecret" | "RetireSecret" => (Act::Edit, Rule::InHandler),
         "GetCompliance" => (Act::Read, selects!(GetComplianceRequest)),
         "GetLeaks" => (Act::Read, selects!(GetLeaksRequest)),

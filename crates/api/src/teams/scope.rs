@@ -213,7 +213,7 @@ pub(crate) fn covers_freeze(
             .any(|it| owns(it) || blocks_takeover(it))
 }
 
-/// A team's role may apply only that team's families. The source must hold nothing else, because an apply can prune it.
+/// A team's role may apply only that team's families and tenants. The source must hold nothing else, because an apply can prune it.
 pub(crate) fn check_apply(
     documents: &Documents,
     caller: &Actor,
@@ -228,6 +228,10 @@ pub(crate) fn check_apply(
     if !source.is_empty() {
         let mut families = documents.families.values().map(|family| &family.value);
         let has_others = families.any(|f| f.source == source && is_foreign(&f.name))
+            || documents
+                .tenants
+                .values()
+                .any(|it| it.value.source == source && !teams.contains(&it.value.team))
             || documents.plans.values().any(|p| p.value.source == source)
             || documents.budgets.values().any(|b| b.value.source == source)
             || documents
@@ -248,6 +252,17 @@ pub(crate) fn check_apply(
             Manifest::Plan { name, .. } => return refuse(format!("plan `{name}`")),
             Manifest::Overlay { spec, .. } => return refuse(format!("overlay `{}`", spec.name)),
             Manifest::Policy(policy) => return refuse(format!("policy `{}`", policy.name)),
+            Manifest::Tenant(tenant) => {
+                let stored = documents.tenants.get(&tenant.name).map(|it| &it.value.team);
+                match stored
+                    .into_iter()
+                    .chain([&tenant.team])
+                    .all(|it| teams.contains(it))
+                {
+                    true => continue,
+                    false => return refuse(format!("tenant `{}`", tenant.name)),
+                }
+            }
             Manifest::Budget(_) => return refuse("the budget".to_owned()),
         };
         let (name, owner) = (&family.name, &family.owner);
@@ -293,6 +308,14 @@ impl<'a> Scope<'a> {
     pub fn family(&self, name: &str) -> Checked {
         self.require("family", name, |documents| {
             owned(documents, self.teams, name).is_some()
+        })
+    }
+
+    pub fn tenant(&self, name: &str) -> Checked {
+        self.require("tenant", name, |documents| {
+            documents
+                .tenant(name)
+                .is_some_and(|it| self.teams.contains(&it.team))
         })
     }
 

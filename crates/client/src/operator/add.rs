@@ -9,7 +9,7 @@ use proto::api;
 use crate::exit::{Code, Failure};
 use crate::operator::change::{self, ChangeArgs};
 use crate::operator::client::{Authoring, Client};
-use crate::operator::{manifests, result};
+use crate::operator::{manifests, result, tenants};
 use crate::output::{Output, notice};
 use crate::render::recipes;
 use crate::render::text::{clean, plural};
@@ -25,6 +25,7 @@ Examples:
   muster add nginx-logs -l 'app = web'
   muster add log-file -l 'app = shop' --name shop --set 'path=/var/log/shop/*.log'
   muster add nginx-logs -l 'app = web' --sample access.log   # see what these lines would become
+  muster add drop-text --set text=/healthz               # with a team's token: a step of its tenant
   muster add drop-logs --family hosts/agent --set below=warn
   muster add nginx-logs -l 'app = web' -f hosts.yaml     # edit the file, and store nothing
   muster add ./recipes/haproxy.yaml -l 'app = proxy'     # your own recipe";
@@ -43,6 +44,9 @@ pub struct AddArgs {
     /// Only agents of this family or role [default: the one that has the matching agents]
     #[arg(long, value_name = "FAMILY[/ROLE]", requires = "recipe")]
     family: Option<String>,
+    /// Add it as a step of this tenant [default: the only one of your team, unless agents are selected]
+    #[arg(long, value_name = "NAME", requires = "recipe", conflicts_with_all = tenants::FAMILY_OPTIONS, conflicts_with_all = ["selector", "backend"])]
+    tenant: Option<String>,
     /// Answer one of the recipe's questions; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = answer)]
     set: Vec<(String, String)>,
@@ -69,6 +73,11 @@ pub async fn run(args: AddArgs, client: &Client, out: Output) -> Result<(), Fail
     let Some(recipe) = args.recipe.as_deref().filter(|_| !args.questions) else {
         return describe(args.recipe.as_deref(), client, out).await;
     };
+    let names_agents = args.selector.is_some() || args.family.is_some() || args.file.is_some();
+    if let Some(tenant) = tenants::chosen(args.tenant.as_deref(), names_agents, client).await? {
+        return Box::pin(add_step(tenant, recipe, &args, client, out)).await;
+    }
+
     let request = request(recipe, &args)?;
     let rendered = client
         .call(&format!("add {recipe}"), Authoring::render_recipe, &request)
@@ -119,6 +128,33 @@ pub async fn run(args: AddArgs, client: &Client, out: Output) -> Result<(), Fail
         "remove it: muster remove {name} --family {role}"
     ));
     Ok(())
+}
+
+async fn add_step(
+    tenant: String,
+    recipe: &str,
+    args: &AddArgs,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let step = api::TenantStep {
+        name: args.name.clone().unwrap_or_default(),
+        recipe: recipe.to_owned(),
+        answers: args.set.iter().cloned().collect(),
+        ..Default::default()
+    };
+    if let Some(file) = &args.sample {
+        let rendered = tenants::sample::stand_in(&tenant, step, client).await?;
+        return sample::run(file, &args.change, rendered, client, out).await;
+    }
+
+    let request = api::ChangeTenantRequest {
+        name: tenant,
+        change: Some(api::change_tenant_request::Change::Add(step)),
+        replace: args.replace,
+        ..Default::default()
+    };
+    change::tenant::edit(request, &format!("add {recipe}"), &args.change, client, out).await
 }
 
 async fn describe(recipe: Option<&str>, client: &Client, out: Output) -> Result<(), Failure> {

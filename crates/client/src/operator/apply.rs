@@ -187,6 +187,12 @@ pub fn next_step(response: &api::ApplyResponse) -> Option<String> {
             "nothing was delivered; next: muster rollout start overlay/{name}"
         ));
     }
+    if let Some(tenant) = new("Tenant").filter(|_| family.is_none()) {
+        return Some(format!(
+            "next: muster rollout start tenant/{} --wait",
+            clean(&tenant.name)
+        ));
+    }
     let Some(new) = family else {
         let mut policies = results.filter(|r| r.kind == "Policy");
         let policy = policies.find(|r| ["created", "changed"].contains(&r.change.as_str()))?;

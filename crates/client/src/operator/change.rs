@@ -2,6 +2,8 @@
 //!
 //! Nothing is stored before the user has confirmed. A revision that stayed behind would ship with the next edit.
 
+pub mod tenant;
+
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 

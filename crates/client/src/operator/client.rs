@@ -23,6 +23,7 @@ use proto::api::overlay_service_client::OverlayServiceClient;
 use proto::api::proof_service_client::ProofServiceClient;
 use proto::api::rollout_service_client::RolloutServiceClient;
 use proto::api::secret_service_client::SecretServiceClient;
+use proto::api::tenant_service_client::TenantServiceClient;
 use proto::api::upgrade_service_client::UpgradeServiceClient;
 use proto::api::usage_service_client::UsageServiceClient;
 use sso::device::Session;
@@ -88,6 +89,7 @@ services! {
     Notifications = NotificationServiceClient,
     Overlays = OverlayServiceClient,
     Secrets = SecretServiceClient,
+    Tenants = TenantServiceClient,
     Proof = ProofServiceClient,
     Rollouts = RolloutServiceClient,
     Upgrades = UpgradeServiceClient,

@@ -26,7 +26,7 @@ Examples:
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExportArgs {
-    /// family/NAME, overlay/NAME, plan/NAME, policy/NAME or budget [default: everything]
+    /// family/NAME, tenant/NAME, overlay/NAME, plan/NAME, policy/NAME or budget [default: everything]
     #[arg(value_name = "KIND/NAME")]
     objects: Vec<Object>,
     /// Write one file per object into this new or empty directory, instead of printing
@@ -134,6 +134,10 @@ async fn list(client: &Client, gaps: &mut Vec<String>) -> Result<Vec<Object>, Fa
     let call = client.call("list policies", Overlays::list_policies, &request);
     let policies = call.await?.policies.into_iter();
     objects.extend(policies.map(|it| Kind::Policy.named(it.name)));
+
+    let tenants = super::tenants::list(client).await?.tenants.into_iter();
+    let stored = tenants.filter(|it| it.latest != 0 && !it.deleted);
+    objects.extend(stored.map(|it| Kind::Tenant.named(it.name)));
 
     let request = api::ListPlansRequest {};
     let call = client.call("list plans", Families::list_plans, &request);

@@ -8,7 +8,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Client, Usage};
 use crate::output::{Output, notice, warn_unreadable};
-use crate::render::{flows as render, throughput};
+use crate::render::{flows as render, throughput, volume};
 
 const EXAMPLES: &str = "\
 Rates are records per second. `?` is an unknown rate, and
@@ -18,6 +18,7 @@ Examples:
   muster flows
   muster flows --family checkout -l 'env = prod'
   muster flows --history 2h --family checkout    # when did it fall, and after which rollout?
+  muster flows --by team --since 30d             # who sends more than in the month before?
   muster agents list --family checkout/gateway --sends-to otlp.example.com    # the agents of one row";
 
 #[derive(Args)]
@@ -38,9 +39,50 @@ pub struct FlowsArgs {
     /// With --history: only what was sent to this destination, as `muster flows` names it
     #[arg(long, requires = "history")]
     destination: Option<String>,
+    /// Show the stored volume of each team, source or destination instead, compared with the period before
+    #[arg(long, value_enum, conflicts_with_all = ["selector", "history"])]
+    by: Option<By>,
+    /// With --by: the period, rounded up to whole days (UTC), of which the last is today [default: 7d]
+    #[arg(long, value_name = "PERIOD", value_parser = humantime::parse_duration, requires = "by")]
+    since: Option<Duration>,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum By {
+    Team,
+    Source,
+    Destination,
+}
+
+async fn volume(by: By, args: FlowsArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let by = match by {
+        By::Team => api::VolumeBy::Team,
+        By::Source => api::VolumeBy::Source,
+        By::Destination => api::VolumeBy::Destination,
+    };
+    let days = args.since.map(|it| it.as_secs().div_ceil(86_400).max(1));
+    let request = api::GetVolumeRequest {
+        by: by.into(),
+        days: days.map_or(0, |it| u32::try_from(it).unwrap_or(u32::MAX)),
+        family: args.family,
+    };
+
+    let volume = client
+        .call("read the volume", Usage::get_volume, &request)
+        .await?;
+    warn_unreadable(&volume.unreadable);
+    let limit = if args.limit == 0 {
+        usize::MAX
+    } else {
+        args.limit as usize
+    };
+    out.show(&volume, |it, _| volume::report(it, by, limit))
 }
 
 pub async fn run(args: FlowsArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    if let Some(by) = args.by {
+        return volume(by, args, client, out).await;
+    }
     if let Some(period) = args.history {
         let request = api::GetThroughputRequest {
             family: args.family,

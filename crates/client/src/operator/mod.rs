@@ -56,6 +56,7 @@ pub mod sources;
 pub mod start;
 pub mod status;
 pub mod supervisor;
+pub mod tenants;
 pub mod test;
 pub mod tokens;
 pub mod upgrade;
@@ -84,7 +85,7 @@ pub enum Operator {
     Add(Box<add::AddArgs>),
     /// Remove a source, a filter or a backend from a family, or list them
     Remove(Box<remove::RemoveArgs>),
-    /// Store families, overlays, policies, plans and the budget; configs are delivered by a separate rollout
+    /// Store families, tenants, overlays, policies, plans and the budget; configs are delivered by a separate rollout
     Apply(apply::ApplyArgs),
     /// Check manifests and report mistakes with file and line (offline)
     Lint(lint::LintArgs),
@@ -107,6 +108,9 @@ pub enum Operator {
     /// Store, replace and retire the keys of backends
     #[command(subcommand, alias = "secret", after_help = secrets::EXAMPLES)]
     Secrets(secrets::Command),
+    /// Inspect and delete tenants: what a team does with its own records on a shared collector
+    #[command(subcommand, alias = "tenant", after_help = tenants::EXAMPLES)]
+    Tenants(tenants::Command),
     /// Inspect and delete policies, which set rules for every family
     #[command(subcommand, alias = "policy", after_help = policies::EXAMPLES)]
     Policies(policies::Command),
@@ -292,6 +296,7 @@ async fn dispatch(
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Secrets(command) => secrets::run(command, &connect().await?, out).await,
+        Tenants(command) => tenants::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,
         Status(args) => status::run(args, &connect().await?, out).await,
         Flows(args) => flows::run(args, &connect().await?, out).await,

@@ -17,6 +17,7 @@ pub enum Kind {
     Policy,
     Overlay,
     Family,
+    Tenant,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
@@ -76,6 +77,7 @@ impl Object {
             Kind::Policy => Policy(name),
             Kind::Overlay => Overlay(name),
             Kind::Family => Family(name),
+            Kind::Tenant => Tenant(name),
         });
         let action = match self.kind {
             Kind::Budget => format!("{verb} the budget"),
@@ -102,11 +104,13 @@ impl FromStr for Object {
             "policy" | "policies" => Some(Kind::Policy),
             "overlay" | "overlays" => Some(Kind::Overlay),
             "family" | "families" => Some(Kind::Family),
+            "tenant" | "tenants" => Some(Kind::Tenant),
             _ => None,
         };
         let kind = kind.filter(|_| !name.is_empty() && !name.contains('/'));
         kind.map(|kind| kind.named(name)).ok_or_else(|| {
-            "use family/NAME, overlay/NAME, plan/NAME, policy/NAME or budget".to_owned()
+            "use family/NAME, tenant/NAME, overlay/NAME, plan/NAME, policy/NAME or budget"
+                .to_owned()
         })
     }
 }

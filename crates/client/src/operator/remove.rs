@@ -10,6 +10,7 @@ use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::change::{self, ChangeArgs};
 use crate::operator::client::{Authoring, Client};
+use crate::operator::tenants;
 use crate::output::{Output, notice, warn_unreadable};
 use crate::render::recipes;
 use crate::render::text::clean;
@@ -24,6 +25,7 @@ Examples:
   muster remove nginx --family hosts
   muster remove filter/noise --family hosts/agent
   muster remove exporter:otlp --family hosts    # a receiver has the same ID
+  muster remove noise                           # with a team's token: a step of its tenant
   muster remove nginx -f hosts.yaml             # edit the file, and store nothing";
 
 #[derive(clap::Args)]
@@ -32,8 +34,11 @@ pub struct RemoveArgs {
     /// An add-on, a component's ID, or the name that a recipe was added with [default: list them]
     name: Option<String>,
     /// Family or role that has it [default: the only family in the file]
-    #[arg(long, value_name = "FAMILY[/ROLE]", required_unless_present = "file", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "FAMILY[/ROLE]", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     family: Option<String>,
+    /// Remove a step of this tenant [default: the only one of your team, unless a family is named]
+    #[arg(long, value_name = "NAME", conflicts_with_all = tenants::FAMILY_OPTIONS)]
+    tenant: Option<String>,
     /// Edit this manifest and the configs that it references, instead of the stored family
     #[arg(short, long, conflicts_with_all = change::ROLLOUT_OPTIONS)]
     file: Option<PathBuf>,
@@ -46,7 +51,16 @@ pub async fn run(args: RemoveArgs, connection: &Connection, out: Output) -> Resu
         return from_file(path, &args, out);
     }
     let client = &Client::connect(connection).await?;
-    let owner = args.family.clone().unwrap_or_default();
+    if let Some(tenant) =
+        tenants::chosen(args.tenant.as_deref(), args.family.is_some(), client).await?
+    {
+        return Box::pin(remove_step(tenant, &args, client, out)).await;
+    }
+
+    let no_family = || {
+        Failure::usage("no family is named").hint("pass --family FAMILY, --tenant NAME or -f FILE")
+    };
+    let owner = args.family.clone().ok_or_else(no_family)?;
     let Some(name) = &args.name else {
         return list(owner, args.change.revision, client, out).await;
     };
@@ -78,6 +92,30 @@ pub async fn run(args: RemoveArgs, connection: &Connection, out: Output) -> Resu
         notice(format_args!("undo it: muster rollout undo {family}"));
     }
     Ok(())
+}
+
+async fn remove_step(
+    tenant: String,
+    args: &RemoveArgs,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let Some(name) = &args.name else {
+        return tenants::show(&tenant, client, out).await;
+    };
+    let request = api::ChangeTenantRequest {
+        name: tenant,
+        change: Some(api::change_tenant_request::Change::Remove(name.clone())),
+        ..Default::default()
+    };
+    change::tenant::edit(
+        request,
+        &format!("remove {name}"),
+        &args.change,
+        client,
+        out,
+    )
+    .await
 }
 
 async fn list(family: String, revision: u64, client: &Client, out: Output) -> Result<(), Failure> {

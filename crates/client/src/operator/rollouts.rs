@@ -9,6 +9,7 @@ use crate::exit::Failure;
 use crate::operator::client::{Client, Overlays, Rollouts, idempotency_key};
 use crate::operator::list_watch::{self, WatchOption};
 use crate::operator::rollout::{Until, read, show};
+use crate::operator::tenants;
 use crate::operator::{backlogs, certificate, start, watch};
 use crate::output::{Output, notice, unreadable_warnings};
 use crate::render::rollout as render;
@@ -262,6 +263,17 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 ..Default::default()
             };
             list(&request, watch, client, out).await
+        }
+        Command::Get { ref rollout } | Command::Result { ref rollout }
+            if let Some(name) = tenants::named_in(rollout) =>
+        {
+            tenants::show(name, client, out).await
+        }
+        Command::Watch {
+            ref rollout,
+            ref until,
+        } if let Some(name) = tenants::named_in(rollout) => {
+            tenants::follow(name, until.timeout, client, out).await
         }
         Command::Get { rollout } => show(&read(client, &rollout).await?, client, out).await,
         Command::Result { rollout } => super::result::run(&rollout, client, out).await,

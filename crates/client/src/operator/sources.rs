@@ -76,7 +76,7 @@ pub struct SetArgs {
 #[derive(Args)]
 #[command(after_help = ADOPT_EXAMPLES)]
 pub struct AdoptArgs {
-    /// Objects to transfer: a family name, overlay/NAME, policy/NAME, plan/NAME or budget/fleet
+    /// Objects to transfer: a family name, tenant/NAME, overlay/NAME, policy/NAME, plan/NAME or budget/fleet
     #[arg(required = true, value_name = "FAMILY|KIND/NAME")]
     objects: Vec<String>,
     /// Source that will own the objects
@@ -170,10 +170,11 @@ fn request(args: AdoptArgs) -> Result<api::AdoptRequest, Failure> {
             Some(("plan", name)) => request.plans.push(name.to_owned()),
             Some(("overlay", name)) => request.overlays.push(name.to_owned()),
             Some(("policy", name)) => request.policies.push(name.to_owned()),
+            Some(("tenant", name)) => request.tenants.push(name.to_owned()),
             Some(("budget", "fleet")) => request.budget = true,
             Some((kind, _)) => {
                 return Err(Failure::usage(format!(
-                    "`{object}`: cannot transfer a {kind}, only families, overlays, policies, plans and budget/fleet"
+                    "`{object}`: cannot transfer a {kind}, only families, tenants, overlays, policies, plans and budget/fleet"
                 ))
                 .hint("specify a family as NAME and the others as KIND/NAME, such as plan/careful"));
             }

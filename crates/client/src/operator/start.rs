@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use manifest::checks::is_error;
+use proto::api::change_tenant_request::Change;
 use proto::api::{self, RolloutState};
 use tokio::time::Instant;
 
@@ -16,7 +17,7 @@ use crate::operator::client::{Client, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
 use crate::operator::preview::Supersede;
 use crate::operator::rollout::{self, Until};
-use crate::operator::{names, preview, previous, watch};
+use crate::operator::{names, preview, previous, tenants, watch};
 use crate::output::{Output, can_ask, confirm, notice};
 use crate::render::text::{clean, plural};
 use crate::render::{frame, overlays, preview as render_preview};
@@ -59,7 +60,7 @@ Examples:
 
 #[derive(Args)]
 pub struct StartArgs {
-    /// Name of the family, or overlay/NAME [default: the preview's]
+    /// Name of the family, overlay/NAME or tenant/NAME [default: the preview's]
     #[arg(required_unless_present = "preview")]
     family: Option<String>,
     /// Rollout plan [default: the preview's, or waves of 1, 1%, 10%, 50%, rest]
@@ -146,6 +147,22 @@ struct StartOptions {
 }
 
 pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    if let Some(name) = args.family.as_deref().and_then(tenants::named_in) {
+        if !args.plan.is_empty() || args.break_glass.is_some() || args.options.supersede.is_some() {
+            return Err(tenants::no_own_rollout());
+        }
+        let wait = args.options.wait.then_some(args.options.until.timeout);
+        return tenants::order(
+            name,
+            Change::Start(args.revision),
+            String::new(),
+            wait,
+            client,
+            out,
+        )
+        .await;
+    }
+
     let request = api::StartRolloutRequest {
         family: args.family.unwrap_or_default(),
         revision: args.revision,

@@ -46,7 +46,21 @@ pub fn history(transitions: &[api::Transition], style: &Style) -> String {
     table(
         &["TIME", "AGE", "WHAT", "FROM", "TO", "DETAIL"],
         transitions.iter().map(|t| {
-            let detail = clean(&t.detail);
+            let changes = [
+                ("by", std::slice::from_ref(&t.author)),
+                ("gained", &t.gained),
+                ("lost", &t.lost),
+            ];
+            let changes = changes
+                .into_iter()
+                .filter(|(_, all)| all.iter().any(|it| !it.is_empty()));
+            let changes = changes.map(|(verb, all)| {
+                format!(
+                    "; {verb} {}",
+                    primitives::wording::first_few(all, style.limit(4))
+                )
+            });
+            let detail = clean(&(t.detail.clone() + &String::from_iter(changes)));
             vec![
                 timestamp(t.at_ms),
                 style.age(t.at_ms),
@@ -369,6 +383,7 @@ mod tests {
             from: "applying".into(),
             to: "failed".into(),
             detail: "bad key".into(),
+            ..Default::default()
         };
         let text = history(&[t], &Style::at(1_788_271_380_000));
         assert!(

@@ -31,6 +31,7 @@ listed! {
     ListRolloutsResponse: rollouts.id,
     ListSecretsResponse: secrets.name,
     ListSourcesResponse: sources.name,
+    ListTenantsResponse: tenants.name,
     ListTokensResponse: tokens.name,
     ListWebhooksResponse: webhooks.name,
 }

@@ -53,10 +53,12 @@ pub mod secrets;
 pub mod sources;
 pub mod status;
 pub mod table;
+pub mod tenants;
 pub mod text;
 pub mod throughput;
 pub mod unreadable;
 pub mod upgrade;
+pub mod volume;
 
 use clap::builder::styling::{self, AnsiColor};
 use comfy_table::{Attribute, Cell, Color};

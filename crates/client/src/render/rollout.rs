@@ -65,6 +65,11 @@ fn review(rollout: &Rollout, style: &Style) -> Cell {
 pub fn change(rollout: &Rollout) -> String {
     match rollout.from {
         _ if rollout.restart => format!("{} restart", revision(rollout.to)),
+        _ if !rollout.tenants.is_empty() => format!(
+            "{} for {}",
+            revision(rollout.to),
+            plural(rollout.tenants.len() as u64, "tenant")
+        ),
         0 => revision(rollout.to),
         from => format!("{} → {}", revision(from), revision(rollout.to)),
     }

@@ -9,6 +9,7 @@
 //! | Choose what to do for one family | `job` |
 //! | Build a planned rollout's member lists, and open it | `prepare` |
 //! | Start the children of an overlay's rollout | `overlay` |
+//! | Start a rollout with the tenants' pending changes, and take out those that fail | `trains` |
 //! | Hand a child's result to the open rollout that has waited for it | `beside` |
 //! | Plan the steps of any other rollout | `advance`, which calls [`fleet::rollout::plan()`] through `churn` |
 //! | Turn those steps into one entry | `steps` |
@@ -38,6 +39,7 @@ mod roster;
 mod steps;
 pub(crate) mod succession;
 mod tokens;
+mod trains;
 pub mod verbs;
 
 use std::pin::pin;
@@ -130,6 +132,7 @@ impl Controller {
             if let Err(error) = expire_pins(&self.cx).await {
                 tracing::warn!(error = %chain(&error), "could not end an expired pin; retrying");
             }
+            trains::reconcile(&self.cx).await;
             self.forget_ended();
             let gates = self.roster.lock().gates();
             let (unread, worked) = if self.is_idle() {

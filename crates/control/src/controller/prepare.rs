@@ -199,8 +199,8 @@ fn superseded<'d>(
 
 /// Aborts the rollout if the fleet is no longer what its preview showed.
 async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotOpened> {
-    // A restart has no preview, and the child of an overlay's rollout has none of its own.
-    let has_none = stored.restart.is_some() || !stored.parent.is_empty();
+    // A restart and a rollout for tenants have no preview, and the child of an overlay's rollout has none of its own.
+    let has_none = stored.restart.is_some() || !lookup::is_own_change(stored);
     if now_ms().saturating_sub(stored.created_ms) < BOUND_MS || has_none {
         return Ok(());
     }

@@ -349,7 +349,7 @@ fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
         (Verb::RollBack, State::Completed) if stored.overlay.is_some() && stored.from == 0 => {
             format!("remove the overlay with `muster overlays delete {family}`, then roll that out")
         }
-        (Verb::RollBack, State::Completed) if !stored.back && stored.parent.is_empty() => {
+        (Verb::RollBack, State::Completed) if !stored.back && lookup::is_own_change(stored) => {
             format!("undo it with `muster rollout undo {id}`")
         }
         (Verb::RollBack, State::Completed) => {

@@ -66,16 +66,23 @@ pub fn open_rollouts<'d>(
     open.rev().map(|doc| &*doc.value)
 }
 
-/// Newest first, without those that an overlay started and those of a deleted family of the same name.
+/// Newest first, without those for overlays or tenants, and those of a deleted family of the same name.
 pub(crate) fn own_rollouts<'d>(
     documents: &'d Documents,
     family: &str,
 ) -> impl Iterator<Item = &'d Rollout> {
     let created_ms = documents.head(family).map_or(0, |it| it.value.created_ms);
-    let own = documents.rollouts.matching(family, |it| !it.is_child);
+    let own = documents
+        .rollouts
+        .matching(family, |it| !it.is_child && !it.is_train);
     own.rev()
         .map(|doc| &*doc.value)
         .take_while(move |it| it.created_ms >= created_ms)
+}
+
+/// Whether the family's operators have started it, and not an overlay or the family's tenants.
+pub fn is_own_change(rollout: &Rollout) -> bool {
+    rollout.parent.is_empty() && rollout.train.is_none()
 }
 
 pub fn is_open(rollout: &Rollout) -> bool {

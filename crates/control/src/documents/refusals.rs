@@ -25,6 +25,10 @@ pub enum NotFound {
     Rollout(String),
     #[error("rollout {0} has no pending manual check `{1}`: it is waiting for {2}")]
     Check(String, String, String),
+    #[error("there is no tenant `{0}`: list them with `muster tenants list`")]
+    Tenant(String),
+    #[error("tenant {0} has no {1}: see `muster tenants get {0}`")]
+    OfTenant(String, String),
     #[error("there is no plan `{0}`: list them with `muster plans list`")]
     Plan(String),
     #[error("plan `{0}` is built in and cannot be deleted")]
@@ -127,6 +131,10 @@ pub enum Invalid {
 #[derive(Debug, thiserror::Error)]
 #[rustfmt::skip]
 pub enum Refused {
+    #[error("tenant {0} already has another step named {1}: pass --replace to overwrite it, or --name to add a second one")]
+    StepExists(String, String),
+    #[error("r{1} of tenant {0} is stored but was not started, and this change would drop it: start it with `muster rollout start tenant/{0}`")]
+    UnstartedTenant(String, u64),
     // Revisions and plans.
     #[error("{0} was rejected {1}: apply a new revision")]
     Rejected(RevisionName, String),

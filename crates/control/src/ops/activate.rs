@@ -30,6 +30,10 @@ pub async fn activate(
     outcomes: &mut [Outcome],
 ) {
     for outcome in outcomes {
+        if outcome.kind == "Tenant" {
+            super::tenants::activate(cx, caller.name(), outcome).await;
+            continue;
+        }
         let plan = plan_to_start(&cx.control.read(), request, outcome);
         let Some(plan) = plan else {
             continue;
@@ -119,6 +123,7 @@ pub(super) fn order(outcome: &Outcome, plan: &str, idempotency_key: &str) -> Sta
 pub(super) fn name_of(outcome: &Outcome) -> String {
     match outcome.kind.as_str() {
         "Overlay" => otelconfig::add::overlay::qualified(&outcome.name),
+        "Tenant" => format!("{}{}", otelconfig::add::tenant::PREFIX, outcome.name),
         _ => outcome.name.clone(),
     }
 }

@@ -20,7 +20,10 @@ use super::outcome::{self, Findings, Outcome};
 use super::transaction::{Transaction, commit};
 use super::unchecked::take_not_checked;
 use super::usage::{self, Usage};
-use super::{Caller, deletion, edits, expected, overlays, policies, releases, sources, validation};
+use super::{
+    Caller, deletion, edits, expected, overlays, policies, releases, sources, tenant_manifests,
+    validation,
+};
 use crate::context::Context;
 use crate::controller::replaced::retire;
 use crate::documents::lookup;
@@ -101,6 +104,7 @@ async fn check<F: Future<Output = Findings>>(
         policies::keep_unchanged(&documents, &mut manifests);
         caller.check_apply(&documents, &request.source, &manifests)?;
         releases::check_supported(&documents, &manifests)?;
+        tenant_manifests::compile(cx, &documents, &mut manifests)?;
         let families = objects::families(&manifests);
         let changed = families.filter(|family| validation::is_needed(&documents, family));
         let changed: Vec<FamilySpec> = changed.cloned().collect();
@@ -110,8 +114,12 @@ async fn check<F: Future<Output = Findings>>(
         };
         Ok((manifests, changed, trials))
     })?;
-    let lint = |families| lint([families, trials].concat());
-    let findings = validation::against_fleet(cx, changed, lint).await?;
+    let (of_tenants, tenant_trials) = tenant_manifests::test(cx, &manifests).await;
+    let lint = |families| lint([families, trials, tenant_trials].concat());
+    let mut findings = validation::against_fleet(cx, changed, lint).await?;
+    for (name, found) in of_tenants {
+        findings.entry(name).or_default().extend(found);
+    }
     Ok((manifests, findings))
 }
 
@@ -208,6 +216,9 @@ pub(super) fn stage(
                 let changes = audited_changes(before.as_ref(), manifest, &[]);
                 overlays::stage(tx, request, (owner, spec), &changes, &mut outcome);
             }
+            Manifest::Tenant(spec) => {
+                tenant_manifests::stage(tx, request, spec, change, &mut outcome)
+            }
             _ if change == Change::Keep => {}
             Manifest::Policy(policy) => {
                 let before = objects::manifest_of(tx.documents, &object);
@@ -299,10 +310,16 @@ fn validate(
                         .map(error(FindingKind::Collector, "spec")),
                 );
             }
+            Manifest::Tenant(spec) if is_changed => errors.extend(
+                tenant_manifests::errors(documents, spec, manifests, slow_findings)
+                    .into_iter()
+                    .map(error(FindingKind::Manifest, "spec")),
+            ),
             Manifest::Budget(_)
             | Manifest::Plan { .. }
             | Manifest::Overlay { .. }
-            | Manifest::Policy(_) => {}
+            | Manifest::Policy(_)
+            | Manifest::Tenant(_) => {}
             Manifest::Family(family) => {
                 let mut findings = validation::by_itself(documents, family);
                 if validation::is_needed(documents, family) {

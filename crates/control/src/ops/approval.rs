@@ -127,7 +127,7 @@ fn own_rollouts<'d>(
     let (family, number) = (&original.family, original.number);
     let open = lookup::open_rollouts(documents, family);
     open.filter(move |it| {
-        it.parent.is_empty() && documents.original_number(family, it.to) == number
+        lookup::is_own_change(it) && documents.original_number(family, it.to) == number
     })
 }
 

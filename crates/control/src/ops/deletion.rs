@@ -91,6 +91,7 @@ pub(super) fn stage_deletion(
         Kind::Family => NotFound::Family(name.clone()),
         Kind::Overlay => NotFound::Overlay(name.clone()),
         Kind::Policy => NotFound::Policy(name.clone()),
+        Kind::Tenant => NotFound::Tenant(name.clone()),
         Kind::Plan if built_in_plan(name).is_some() => NotFound::BuiltInPlan(name.clone()),
         Kind::Plan => NotFound::Plan(name.clone()),
     })?;
@@ -101,7 +102,7 @@ pub(super) fn stage_deletion(
             super::tokens::stage_deletion(tx, name);
             family_detail(usage, reason)
         }
-        Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy => {
+        Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy | Kind::Tenant => {
             source::check_edit(object, Some(owner).filter(|it| !it.is_empty()))
                 .map_err(Refused::from)?;
             let user = objects::source_with_plan(documents, name);

@@ -91,6 +91,13 @@ fn key_and_version(documents: &Documents, Object { kind, name }: &Object) -> Opt
     let (key, version) = match kind {
         Kind::Plan => (key, documents.plans.get(name).map(|it| it.version)),
         Kind::Policy => (key, documents.policies.get(name).map(|it| it.version)),
+        Kind::Tenant => (
+            key,
+            documents
+                .tenants
+                .get(name)
+                .map(|it| partition::control::tenants::latest(&it.value)),
+        ),
         Kind::Budget => (
             kind.to_string(),
             documents.budgets.get(name).map(|it| it.version),

@@ -27,6 +27,7 @@ pub(super) fn object_of(manifest: &Manifest) -> Object {
         Manifest::Plan { name, .. } => Kind::Plan.named(name),
         Manifest::Overlay { spec, .. } => Kind::Overlay.named(&spec.name),
         Manifest::Policy(policy) => Kind::Policy.named(&policy.name),
+        Manifest::Tenant(tenant) => Kind::Tenant.named(&tenant.name),
     }
 }
 
@@ -36,7 +37,8 @@ pub(super) fn families(manifests: &[Manifest]) -> impl Iterator<Item = &FamilySp
         Manifest::Budget(_)
         | Manifest::Plan { .. }
         | Manifest::Overlay { .. }
-        | Manifest::Policy(_) => None,
+        | Manifest::Policy(_)
+        | Manifest::Tenant(_) => None,
     })
 }
 
@@ -53,6 +55,10 @@ pub(super) fn manifest_of(
         }
         Kind::Overlay => overlay_manifest(documents, name, overlay_head(documents, name)?.latest)?,
         Kind::Policy => Manifest::Policy(fleet_policy(&documents.policies.get(name)?.value)),
+        Kind::Tenant => {
+            let tenant = documents.tenant(name)?;
+            manifest::tenant_manifest(tenant, tenant.versions.last())
+        }
         Kind::Plan => Manifest::Plan {
             name: name.clone(),
             spec: plan_spec(&documents.plans.get(name)?.value),
@@ -71,6 +77,7 @@ pub(super) fn source_of<'d>(
         Kind::Overlay => &overlay_head(documents, name)?.source,
         Kind::Plan => &documents.plans.get(name)?.value.source,
         Kind::Policy => &documents.policies.get(name)?.value.source,
+        Kind::Tenant => &documents.tenant(name)?.source,
     })
 }
 
@@ -92,6 +99,7 @@ pub(super) fn all(
             Kind::Overlay => documents.overlays.keys().collect(),
             Kind::Plan => documents.plans.keys().collect(),
             Kind::Policy => documents.policies.keys().collect(),
+            Kind::Tenant => documents.tenants.keys().collect(),
         }
     };
     let objects = Kind::ALL.into_iter().flat_map(|kind| {
@@ -121,7 +129,7 @@ pub(super) fn content(manifest: &Manifest) -> Digest {
         Manifest::Family(family) => family_content(family.revision_hash(), &family.owner),
         Manifest::Plan { spec, .. } => spec.hash(),
         Manifest::Overlay { owner, spec } => family_content(spec.hash(), owner),
-        Manifest::Policy(_) => Digest::of(
+        Manifest::Policy(_) | Manifest::Tenant(_) => Digest::of(
             "muster.content.policy.v1",
             &[manifest::inline(manifest).as_bytes()],
         ),
@@ -130,7 +138,7 @@ pub(super) fn content(manifest: &Manifest) -> Digest {
 
 fn stored_content(documents: &Documents, object: &Object) -> Option<Digest> {
     match object.kind {
-        Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy => {
+        Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy | Kind::Tenant => {
             manifest_of(documents, object).as_ref().map(content)
         }
         Kind::Family => {
@@ -183,7 +191,7 @@ fn in_use(
     usage: &BTreeMap<String, Usage>,
 ) -> Option<String> {
     match kind {
-        Kind::Budget | Kind::Policy => None,
+        Kind::Budget | Kind::Policy | Kind::Tenant => None,
         Kind::Overlay => open_rollout(documents, &qualified(name)),
         Kind::Family => open_rollout(documents, name).or_else(|| usage.get(name)?.describe()),
         Kind::Plan => {
@@ -232,6 +240,10 @@ pub(super) fn set_source(tx: &mut Transaction<'_>, Object { kind, name }: &Objec
             source,
             ..(*documents.policies[name].value).clone()
         }),
+        Kind::Tenant => tx.put(&store::Tenant {
+            source,
+            ..(*documents.tenants[name].value).clone()
+        }),
         Kind::Plan => tx.put(&store::Plan {
             source,
             ..(*documents.plans[name].value).clone()
@@ -247,6 +259,11 @@ pub(super) fn remove(tx: &mut Transaction<'_>, Object { kind, name }: &Object) {
         Kind::Family => remove_family(tx, &documents.families[name].value),
         Kind::Overlay => super::overlays::remove(tx, name),
         Kind::Policy => tx.delete(&*documents.policies[name].value),
+        Kind::Tenant => tx.put(&super::tenants::deleted(
+            documents,
+            &documents.tenants[name].value,
+            tx.actor,
+        )),
         Kind::Plan => tx.delete(&*documents.plans[name].value),
     }
 }

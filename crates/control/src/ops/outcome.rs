@@ -15,6 +15,7 @@ pub(super) fn outcome(object: &Object, change: &str) -> Outcome {
         Kind::Overlay => "Overlay",
         Kind::Plan => "Plan",
         Kind::Policy => "Policy",
+        Kind::Tenant => "Tenant",
     };
     Outcome {
         kind: kind.to_owned(),

@@ -12,6 +12,11 @@ pub(super) fn check_supported(
     documents: &Documents,
     manifests: &[Manifest],
 ) -> Result<(), Refused> {
+    let has_tenants = |it: &FamilySpec| it.roles.iter().any(|role| role.tenants.is_some());
+    if objects::families(manifests).any(has_tenants) {
+        check_release(documents, "0.7.0", "tenants")?;
+    }
+
     // An older node would give the agents of a tie to one of the two families.
     let stored = documents
         .families

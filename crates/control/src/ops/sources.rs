@@ -207,6 +207,7 @@ pub(super) fn stage_adoption(
         .chain(plans)
         .chain(overlays)
         .chain(policies)
+        .chain(request.tenants.iter().map(|name| Kind::Tenant.named(name)))
         .chain(budget)
         .collect();
     named.retain(|object| seen.insert(object.clone()));
@@ -215,7 +216,9 @@ pub(super) fn stage_adoption(
         .filter(|object| objects::source_of(documents, object).is_none());
     let unknown = unknown.map(|Object { kind, name }| match kind {
         Kind::Budget => kind.to_string(),
-        Kind::Family | Kind::Overlay | Kind::Plan | Kind::Policy => format!("{kind} `{name}`"),
+        Kind::Family | Kind::Overlay | Kind::Plan | Kind::Policy | Kind::Tenant => {
+            format!("{kind} `{name}`")
+        }
     });
     let unknown: Vec<String> = unknown.collect();
     if !unknown.is_empty() {

@@ -137,6 +137,7 @@ macro_rules! documents {
 
 documents! {
     FleetPolicy: "policy", POLICY, policies, |policy| &policy.name;
+    Tenant: "tenant", TENANT, tenants, |tenant| &tenant.name;
     Plan: "plan", PLAN, plans, |plan| &plan.name;
     Budget: "budget", BUDGET, budgets, |_| BUDGET_KEY;
     Source: "source", SOURCE, sources, |source| &source.name;

@@ -70,7 +70,7 @@ pub(super) fn expand_versions(documents: &Documents, manifests: &mut [Manifest])
 
 pub(super) fn selectors(manifest: &mut Manifest) -> Vec<&mut Selector> {
     match manifest {
-        Manifest::Budget(_) | Manifest::Overlay { .. } => vec![],
+        Manifest::Budget(_) | Manifest::Overlay { .. } | Manifest::Tenant(_) => vec![],
         Manifest::Policy(policy) => policy
             .rules
             .iter_mut()

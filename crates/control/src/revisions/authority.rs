@@ -120,8 +120,11 @@ impl<'a> Change<'a> {
             approvals: approvals_of_rollout(documents, rollout),
             exempt: Exempt {
                 returns: false,
-                freezes: is_exempt || is_urgent_masking(documents, rollout),
-                approvals: is_exempt,
+                freezes: is_exempt
+                    || is_urgent_masking(documents, rollout)
+                    || rollout.train.as_ref().is_some_and(|it| it.is_return),
+                // A tenant's grant stands in for them.
+                approvals: is_exempt || rollout.train.is_some(),
                 // Only an overlay's rollout changes a family's overlays.
                 overlays: rollout.overlay.is_some(),
             },

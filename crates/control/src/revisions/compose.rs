@@ -1,4 +1,4 @@
-//! Composes the [defaults](super::defaults), overlays and the versions of [secrets] into a family's revisions.
+//! Composes the [defaults](super::defaults), overlays, tenants and the versions of [secrets] into a family's revisions.
 //!
 //! A family keeps the overlays of its stable revision, and only an overlay's rollout changes those. A revision that has
 //! other overlays, because it is older, is composed again under a new number when its rollout starts.
@@ -13,22 +13,27 @@ use otelconfig::family::Role;
 use otelconfig::read::redact::literal_secrets;
 use partition::control::overlays::leak_tests_to_store;
 use partition::control::overlays::{authored_hash, secrets_of, uses};
+use partition::control::tenants::{self, tenants_of};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::control::{policy_to_store, settings_to_store, variables};
 use partition::ledger::{now_ms, table};
 use partition::merged_config;
 use primitives::digest::Digest;
 use proto::api::{self, FindingKind};
-use proto::store::{self, OverlayUse, RevisionState};
+use proto::store::{self, OverlayUse, RevisionState, TenantVersion};
 use state::ledger::unchanged;
 
 use super::{checks, defaults, secrets};
 
-/// The overlays and the secrets of a composed revision.
+/// In a family with tenants, how far back a revision with the same content is looked for.
+const COMPARED_MAX: u64 = 16;
+
+/// The overlays, the secrets and the tenants of a composed revision.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Uses {
     overlays: Vec<OverlayUse>,
     secrets: Vec<OverlayUse>,
+    tenants: Vec<TenantVersion>,
 }
 
 impl Uses {
@@ -36,6 +41,7 @@ impl Uses {
         Uses {
             overlays: uses(revision).to_vec(),
             secrets: secrets_of(revision).to_vec(),
+            tenants: tenants_of(revision).to_vec(),
         }
     }
 
@@ -45,6 +51,7 @@ impl Uses {
             original,
             overlays: self.overlays,
             secrets: self.secrets,
+            tenants: self.tenants,
         }
     }
 }
@@ -112,13 +119,22 @@ fn add_overlays(
     spec: &FamilySpec,
 ) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
     let stable = documents.stable_revision(&spec.name);
+    let tenants = stable.map(tenants_of).unwrap_or_default();
     let uses = Uses {
+        tenants: tenants.to_vec(),
         overlays: required(documents, &spec.name, &spec.owner, &spec.roles),
-        secrets: secrets::versions(documents, stable, &spec.roles, spec.variables.as_ref()),
+        secrets: secrets::versions(
+            documents,
+            stable,
+            (&spec.roles, tenants),
+            spec.variables.as_ref(),
+        ),
     };
     let composed = composed(documents, spec, &uses, None)?;
 
-    let is_extended = uses != Uses::default() || spec.roles != authored.roles;
+    let is_extended = uses != Uses::default()
+        || spec.roles != authored.roles
+        || spec.roles.iter().any(|it| it.tenants.is_some());
     let composition = is_extended.then(|| uses.composition(authored.revision_hash().as_bytes(), 0));
     Ok((composed, composition))
 }
@@ -143,7 +159,12 @@ fn composed(
         .map(|(overlay, exempt)| (overlay, exempt.as_slice()))
         .collect();
 
-    let mut roles = manifest::compose(&spec.name, &spec.roles, &loaded)?;
+    let mut roles = manifest::compose_with_tenants(
+        &spec.name,
+        &spec.roles,
+        &loaded,
+        &tenants::steps(&uses.tenants),
+    )?;
     if !defaults::are_supported(documents) {
         roles.iter_mut().for_each(|it| it.extras.0.clear());
     }
@@ -182,6 +203,7 @@ pub fn deliverable(
         documents,
         revision,
         &(&defaults::lacking(revision) & &present),
+        None,
     )
 }
 
@@ -190,16 +212,64 @@ pub fn with_all_defaults(
     documents: &Documents,
     revision: &store::Revision,
 ) -> Result<store::Revision, ComposeError> {
-    with_defaults_in(documents, revision, &defaults::lacking(revision))
+    with_defaults_in(documents, revision, &defaults::lacking(revision), None)
+}
+
+/// As [`deliverable`], but with these tenants in place of those that the family has now.
+pub(crate) fn with_tenants(
+    documents: &Documents,
+    revision: &store::Revision,
+    tenants: &[TenantVersion],
+) -> Result<store::Revision, ComposeError> {
+    with_defaults_in(documents, revision, &BTreeSet::new(), Some(tenants))
+}
+
+/// The stable revision as it would be if this were its only tenant and grant, with its overlays or without. It is never stored.
+pub(crate) fn with_only_tenant(
+    documents: &Documents,
+    stable: &store::Revision,
+    version: &TenantVersion,
+    has_overlays: bool,
+) -> Result<(FamilySpec, store::Composition), ComposeError> {
+    let family = documents
+        .families
+        .get(&stable.family)
+        .map(|doc| doc.value.clone());
+    let mut spec = spec_of(&family.unwrap_or_default(), stable);
+    spec.roles.retain_mut(|role| {
+        role.tenants.as_mut().is_some_and(|it| {
+            it.grants.retain(|team, _| *team == version.team);
+            !it.grants.is_empty()
+        })
+    });
+
+    let uses = Uses {
+        overlays: if has_overlays {
+            uses(stable).to_vec()
+        } else {
+            vec![]
+        },
+        secrets: vec![],
+        tenants: vec![version.clone()],
+    };
+    Ok((
+        composed(documents, &spec, &uses, None)?,
+        uses.composition(authored_hash(stable), 0),
+    ))
 }
 
 fn with_defaults_in(
     documents: &Documents,
     revision: &store::Revision,
     gains: &BTreeSet<&str>,
+    tenants: Option<&[TenantVersion]>,
 ) -> Result<store::Revision, ComposeError> {
     if revision.overlay.is_some()
-        || documents.overlays.is_empty() && documents.secrets.is_empty() && gains.is_empty()
+        || documents.overlays.is_empty()
+            && documents.secrets.is_empty()
+            && documents.tenants.is_empty()
+            && tenants_of(revision).is_empty()
+            && gains.is_empty()
     {
         return Ok(revision.clone());
     }
@@ -208,12 +278,19 @@ fn with_defaults_in(
     let owner = family.map_or("", |it| &it.value.owner);
     let (arriving, roles) = (arriving(documents, &revision.family), roles(revision));
     let held = arriving.or_else(|| documents.stable_revision(&revision.family));
+    let tenants = tenants.or(held.map(tenants_of)).unwrap_or_default();
     let uses = Uses {
+        tenants: tenants.to_vec(),
         overlays: match arriving {
             Some(composed) => uses(composed).to_vec(),
             None => required(documents, &revision.family, owner, &roles),
         },
-        secrets: secrets::versions(documents, held, &roles, variables::of(revision).as_ref()),
+        secrets: secrets::versions(
+            documents,
+            held,
+            (&roles, tenants),
+            variables::of(revision).as_ref(),
+        ),
     };
     with_overlays(documents, revision, uses, None, gains)
 }
@@ -229,7 +306,7 @@ pub(crate) fn with_current_secrets(
         secrets: secrets::versions(
             documents,
             held,
-            &roles(revision),
+            (&roles(revision), tenants_of(revision)),
             variables::of(revision).as_ref(),
         ),
         ..Uses::of(revision)
@@ -302,15 +379,19 @@ fn with_overlays(
 ) -> Result<store::Revision, ComposeError> {
     let name = &revision.family;
     let original = documents.original(revision);
-    let mut stored = documents
-        .revisions
-        .matching(name, |it| it.original == original.number);
+    // Every rollout for tenants adds a revision, and each is read from disk here.
+    let oldest = documents.stable_number(name).saturating_sub(COMPARED_MAX);
+    let mut stored = documents.revisions.matching(name, |it| {
+        it.original == original.number
+            && (it.number >= oldest || it.number == revision.number || uses.tenants.is_empty())
+    });
     let with_defaults = &defaults::having(revision) | gains;
     let is_same =
         |it: &store::Revision| Uses::of(it) == uses && defaults::having(it) == with_defaults;
     if let Some(same) = stored.find(|it| is_same(&it.value)) {
         return Ok(store::Revision::clone(&same.value));
     }
+    drop(stored);
 
     let family = documents.families.get(name).map(|doc| doc.value.clone());
     let spec = spec_of(&family.unwrap_or_default(), original);

@@ -22,10 +22,10 @@ pub fn rollouts<'d>(documents: &'d Documents, family: &str) -> Vec<&'d store::Ro
     documents.of_family(family).map(|doc| &*doc.value).collect()
 }
 
-/// A failure of an overlay's child is not one of the revision that the team applied.
+/// A failure of an overlay's child or of tenants' changes is not one of the revision that the team applied.
 fn delivers(documents: &Documents, rollout: &store::Rollout, number: u64) -> bool {
     rollout.to == number
-        || rollout.parent.is_empty()
+        || lookup::is_own_change(rollout)
             && documents.original_number(&rollout.family, rollout.to) == number
 }
 

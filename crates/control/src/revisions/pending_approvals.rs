@@ -24,7 +24,7 @@ pub fn demanded_now(documents: &Documents, rollout: &store::Rollout) -> u32 {
 /// The approvals that a rollout still waits for. A restart and one that was started with `--break-glass` wait for none, and
 /// the approvals of an overlay cover its children.
 pub fn still_missing(documents: &Documents, rollout: &store::Rollout) -> Option<approval::Refused> {
-    if rollout.debt.is_some() || rollout.restart.is_some() || !rollout.parent.is_empty() {
+    if rollout.debt.is_some() || rollout.restart.is_some() || !lookup::is_own_change(rollout) {
         return None;
     }
     let revision = &documents.revision(&rollout.family, rollout.to)?.value;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use manifest::FamilySpec;
+use otelconfig::add::overlay;
 use otelconfig::add::secret::{self, misuses};
 use otelconfig::add::variables::Variables;
 use otelconfig::family::Role;
@@ -11,27 +12,64 @@ use partition::control::secrets::referenced;
 use partition::control::variables::Merged;
 use partition::control::{Documents, role, variables};
 use proto::api::{Finding, FindingKind};
-use proto::store::{self, OverlayUse};
+use proto::store::{self, OverlayUse, TenantVersion};
 
 use super::checks;
 use crate::documents::refusals::Refused;
 
-/// The secrets that these roles refer to, as `secret/NAME`.
+/// The secrets that these roles refer to themselves, as `secret/NAME`. Those of their tenants have other owners.
 fn names(roles: &[Role], variables: Option<&Variables>) -> BTreeSet<String> {
-    let by_owner = roles
+    let of_role = |role: &Role| {
+        let own = role.config.iter().filter(|(key, _)| !overlay::is_file(key));
+        let own = own.map(|(key, file)| (key.clone(), file.clone())).collect();
+        Vec::from_iter(referenced(&own, variables).into_values().flatten())
+    };
+    roles
         .iter()
-        .flat_map(|it| referenced(&it.config, variables).into_values());
-    by_owner
-        .flatten()
+        .flat_map(of_role)
         .map(|it| secret::qualified(&it))
         .collect()
+}
+
+fn names_of_tenant(version: &TenantVersion) -> impl Iterator<Item = String> {
+    let names = version
+        .steps
+        .iter()
+        .flat_map(|it| secret::names(&proto::tenant_step(it).config));
+    names.map(|it| secret::qualified(&it))
+}
+
+/// Why a tenant may not use one of its secrets. It chooses its backend's address, so a shared secret must name its hosts.
+pub(crate) fn tenant_refusal(documents: &Documents, version: &TenantVersion) -> Option<String> {
+    let head = |name: &str| {
+        documents
+            .secrets
+            .get(&secret::qualified(name))
+            .map(|it| &*it.value)
+    };
+    let hosts = |name: &str| Some(head(name)?.secret_scope.as_ref()?.hosts.as_slice());
+    let is_usable = |name: &String| {
+        let is_exact = hosts(name).is_some_and(|all| all.iter().all(|it| !it.contains(['*', '?'])));
+        head(name).is_some_and(|it| {
+            it.stable != 0 && (it.owner == version.team || is_shared(it) && is_exact)
+        })
+    };
+    if let Some(name) = names_of_tenant(version).find(|it| !is_usable(it)) {
+        let (name, team) = (secret::unqualified(&name), &version.team);
+        return Some(format!(
+            "team {team} has no secret `{name}`, and none is shared for named hosts: store one with `muster secrets set NAME --from-file FILE --for HOST --owner {team}`"
+        ));
+    }
+
+    let mut configs = version.steps.iter().map(|it| proto::tenant_step(it).config);
+    configs.find_map(|it| misuses(&it, hosts).first().map(ToString::to_string))
 }
 
 /// The version of each secret that the roles refer to: that in `held`, which is what the family has, or else the current one.
 pub(super) fn versions(
     documents: &Documents,
     held: Option<&store::Revision>,
-    roles: &[Role],
+    (roles, tenants): (&[Role], &[TenantVersion]),
     variables: Option<&Variables>,
 ) -> Vec<OverlayUse> {
     let used = |name: String| {
@@ -45,10 +83,15 @@ pub(super) fn versions(
             exempt_roles: vec![],
         })
     };
-    names(roles, variables)
-        .into_iter()
-        .filter_map(used)
-        .collect()
+    let is_granted = |it: &&TenantVersion| {
+        roles
+            .iter()
+            .filter_map(|role| role.tenants.as_ref())
+            .any(|all| all.grants.contains_key(&it.team))
+    };
+    let mut names = names(roles, variables);
+    names.extend(tenants.iter().filter(is_granted).flat_map(names_of_tenant));
+    names.into_iter().filter_map(used).collect()
 }
 
 /// Adds the markers of these versions.

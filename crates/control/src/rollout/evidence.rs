@@ -11,6 +11,7 @@ mod measured;
 mod passed;
 mod query;
 mod sample;
+mod tenants;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -176,7 +176,7 @@ fn since_stable<'d>(
     // An overlay's rollout makes a revision stable, but not one that the team has changed.
     let since = earlier.take_while(|it| {
         it.state() != RolloutState::Completed
-            || !it.parent.is_empty()
+            || !crate::documents::lookup::is_own_change(it)
             || has_same_original(documents, it, rollout)
     });
     since.take(EARLIER_MAX)
@@ -199,7 +199,8 @@ fn attempts_under_any_overlay<'d>(
     rollout: &store::Rollout,
 ) -> Vec<(&'d store::Rollout, Vec<String>)> {
     let attempts = since_stable(documents, rollout).map(|earlier| {
-        let is_kept = earlier.parent.is_empty() || earlier.state() == RolloutState::Completed;
+        let is_kept = crate::documents::lookup::is_own_change(earlier)
+            || earlier.state() == RolloutState::Completed;
         let roles = match is_kept && has_same_original(documents, earlier, rollout) {
             true => earlier.roles.iter().map(|it| it.role.clone()).collect(),
             false => same_roles(documents, &rollout.family, earlier.to, rollout.to),

@@ -15,7 +15,7 @@ use super::losing::{Assessment, KnownLosses, commonly_known};
 use super::{
     Agent, CONTROL_MAX, Difference, DifferenceKind, DifferenceResult, ITEMS_MIN, MEMBERS_MAX, Mean,
     Progress, Report, Status, Symptom, WITHOUT_METRICS, Wave, chance_of, count, first_sample_ms,
-    items, seconds, senders,
+    items, seconds, senders, tenants,
 };
 use crate::reasons::{
     describe_blindness, describe_control_group, describe_finding, describe_regression,
@@ -101,7 +101,10 @@ pub fn flow(wave: &Wave) -> Report {
     let report = senders::judge(wave, report);
     match wave.is_return {
         true => returns::ask_for_new_loss(wave, report),
-        false => ask_if_blind(wave, ask_if_key_is_untested(wave, &members, report)),
+        false => ask_if_blind(
+            wave,
+            ask_if_key_is_untested(wave, &members, tenants::judge(wave, report)),
+        ),
     }
 }
 
@@ -148,8 +151,10 @@ fn ask_if_key_is_untested(wave: &Wave, members: &[Member<'_>], mut report: Repor
             })
     };
     let has_tested = |it: &Member<'_>| {
-        matches!(it.status, Status::Passed | Status::Unverifiable)
-            && it.agent.balance.as_ref().is_none_or(has_sent)
+        let mut of_tenants = it.agent.tenants.iter();
+        it.status == Status::Passed
+            && (it.agent.balance.as_ref().is_none_or(has_sent)
+                || of_tenants.any(|(key, totals)| totals.passed > 0 && senders.contains(&key.id)))
     };
 
     let is_updated = |it: &Agent| matches!(it.progress, Progress::Running { .. });

@@ -159,6 +159,7 @@ impl Leaks {
             after: Mean::default(),
         };
         Report {
+            tenants: Default::default(),
             answer,
             summary,
             tally,

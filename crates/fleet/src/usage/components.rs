@@ -191,6 +191,7 @@ pub struct Layouts {
     lists: BTreeSet<Arc<[Key]>>,
     keys: usize,
     pub(super) sources: super::counts::Names,
+    pub(super) tenants: super::tenants::Keys,
 }
 
 impl Layouts {
@@ -211,6 +212,7 @@ impl Layouts {
         self.lists.retain(|layout| Arc::strong_count(layout) > 1);
         self.keys = self.lists.iter().map(|it| it.len()).sum();
         self.sources.sweep();
+        self.tenants.sweep();
     }
 }
 
@@ -331,6 +333,12 @@ impl Components {
             ]
         };
         Some((layout, self.slots.iter().enumerate().map(rates)))
+    }
+
+    /// The rates of [`Self::latest`], with their keys.
+    pub(super) fn keyed_rates(&self) -> impl Iterator<Item = (&Key, [f32; 3])> {
+        let rates = self.latest().into_iter().flat_map(|it| it.1);
+        self.all().map(|it| it.0).zip(rates)
     }
 
     /// Takes an export. `rejected` gives the rate that an exporter counts as sent, and its backend has rejected. Returns the

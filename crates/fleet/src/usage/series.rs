@@ -2,6 +2,8 @@
 
 mod losses;
 
+use otelconfig::add::tenant;
+
 use super::Usage;
 use super::account::Account;
 use super::components::{
@@ -9,6 +11,7 @@ use super::components::{
 };
 use super::counts::{self, Counts, Queued, Reading, Step};
 use super::episodes::Episodes;
+use super::tenants;
 use super::touched::Inflow;
 use super::wiring::Wiring;
 use crate::queues::Queue;
@@ -89,6 +92,7 @@ pub struct Export {
     pub totals: Totals,
     pub components: Vec<Counters>,
     pub omitted_components: Omitted,
+    pub tenants: Vec<Counters>,
     pub readings: Vec<Reading>,
     /// On the server's clock.
     pub received_ms: u64,
@@ -179,6 +183,9 @@ pub struct Series {
     /// The time of the previous process's last export, on the collector's clock; 0: none is known.
     previous_process_ms: u64,
     components: Components,
+    tenants: Box<[tenants::Step]>,
+    /// What the rates of the latest interval were divided by.
+    measured_seconds: f32,
     /// When the latest interval stops being current.
     current_until_ms: u64,
     /// Not boxed, because a scan of the fleet spends its time on cache misses.
@@ -285,6 +292,9 @@ impl Series {
             is_first: started_ms == from_ms,
             is_last: export.without_queues,
         };
+        self.measured_seconds = seconds as f32;
+        self.tenants = tenants::update(&self.tenants, export.tenants, period, &mut layouts.tenants);
+
         let rejected = |key: &Key| self.account.rejected(key, [started_ms, from_ms, to_ms]);
         let rejected = self
             .components
@@ -431,7 +441,31 @@ impl Series {
             let rate = measured.stream.rate(self.components.age_seconds, 0.0).mean;
             (rate > 0.0).then(|| Inflow::new(key.signal, &key.id, rate))
         });
-        inflows.collect()
+
+        let balances = tenants::balances(&self.tenants).into_iter();
+        let routed =
+            balances.filter(|(_, it)| it.received > 0.0 && now_ms <= self.current_until_ms);
+        let routed = routed.map(|((team, signal), it)| {
+            Inflow::new(signal, &tenant::name_of(team), it.received as f32)
+        });
+        inflows.chain(routed).collect()
+    }
+
+    /// The tenants' steps that have had records.
+    pub fn tenants(&self) -> &[tenants::Step] {
+        &self.tenants
+    }
+
+    /// What they have counted since the process started.
+    pub fn tenant_totals(&self) -> Vec<(Key, tenants::Totals)> {
+        let totals =
+            |it: &tenants::Step| (Key::clone(&it.key), it.totals(self.components.age_seconds));
+        self.tenants.iter().map(totals).collect()
+    }
+
+    /// The time that the latest interval's counts cover, on the collector's clock.
+    pub fn measured_seconds(&self) -> f64 {
+        self.measured_seconds.into()
     }
 
     /// Forgets the silent receivers that the running config does not have.

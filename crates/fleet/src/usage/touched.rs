@@ -80,6 +80,13 @@ fn feeds_of_changes<'a>(before: &'a SignalWiring, after: &'a SignalWiring) -> Ve
         }
     }
 
+    // A tenant's records are an inflow of their own, so that a canary is a collector which has them.
+    let changed = after
+        .tenants
+        .iter()
+        .filter(|(name, it)| before.tenants.get(*name).is_some_and(|old| old != *it));
+    feeds.extend(changed.map(|(name, _)| vec![name]));
+
     for (one, other) in [(before, after), (after, before)] {
         for (id, own) in &one.processors {
             if other

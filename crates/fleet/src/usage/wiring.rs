@@ -9,6 +9,7 @@ mod settings;
 use std::collections::{BTreeMap, BTreeSet};
 
 use otelconfig::add::telemetry::hides_delivery;
+use otelconfig::add::tenant;
 use otelconfig::read::host::own_receivers;
 use otelconfig::read::model::{self, Config, Trait};
 use otelconfig::value::Value;
@@ -33,6 +34,8 @@ pub struct SignalWiring {
     pub hold_seconds: f32,
     /// A connector chooses between pipelines, and counts nothing.
     pub has_router: bool,
+    /// By the name of a tenant's pipeline, a fingerprint of its steps.
+    pub tenants: BTreeMap<String, u32>,
 }
 
 #[derive(Debug, Default)]
@@ -107,6 +110,7 @@ impl Wiring {
 
     /// `running` is an agent's effective config, with its local files. `written` is what Muster has delivered.
     pub fn on_host(running: &Value, written: &Value) -> Wiring {
+        let (running, written) = (&*tenant::folded(running), &*tenant::folded(written));
         let config = Config::of(running);
         let is_known = !config.hides_pipelines()
             && config.pipelines().count() <= PIPELINES_MAX
@@ -133,6 +137,7 @@ impl Wiring {
         for signal in Signal::ALL {
             // A shared config hides a pod's address, but the written one has the same reference on both ends.
             wiring.signals[signal as usize].mark_loops(signal, [running, written]);
+            wiring.signals[signal as usize].add_tenants(configs.written);
         }
         wiring
     }
@@ -143,6 +148,19 @@ impl Wiring {
 }
 
 impl SignalWiring {
+    fn add_tenants(&mut self, folded: Config<'_>) {
+        let teams = folded
+            .settings(model::Kind::Processor, tenant::FOLDED)
+            .and_then(Value::as_map);
+        let routed = teams.filter(|_| self.processors.contains_key(tenant::FOLDED));
+        for (team, steps) in routed.into_iter().flatten() {
+            self.tenants.insert(
+                tenant::name_of(team),
+                fingerprint([&steps.canonical_bytes()[..]]),
+            );
+        }
+    }
+
     fn mark_loops(&mut self, signal: Signal, configs: [&Value; 2]) {
         for (id, exporter) in &mut self.exporters {
             let reached = configs.map(|config| own_receivers(config, id, signal.name()));

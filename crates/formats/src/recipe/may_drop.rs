@@ -45,6 +45,6 @@ fn spell_out<'k>(shares: &mut Value, keys: impl Iterator<Item = &'k str>) {
     }
 }
 
-fn percent(share: &str) -> Option<f64> {
+pub(super) fn percent(share: &str) -> Option<f64> {
     share.strip_suffix('%')?.trim().parse().ok()
 }

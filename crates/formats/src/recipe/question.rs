@@ -21,7 +21,7 @@ pub struct Question {
     pattern: Option<String>,
     /// The answer is itself a regular expression.
     #[serde(default)]
-    regex: bool,
+    pub(super) regex: bool,
     /// `${env:NAME}`, `${var:NAME}` and `${secret:NAME}` in the answer are resolved.
     #[serde(default)]
     pub(super) references: bool,

@@ -49,7 +49,16 @@ impl Answers {
     /// A setting or list item that is only an empty answer is left out, so that the collector's default applies.
     pub fn fill(&mut self, template: &Value) -> Result<Value, String> {
         Ok(match template {
-            Value::String(text) => Value::String(self.fill_text(text)?),
+            Value::String(text) => {
+                let filled = self.fill_text(text)?;
+                let is_number = PLACEHOLDER.captures(text).is_some_and(|it| {
+                    it[0] == *text && it.get(2).is_some_and(|it| it.as_str() == "number")
+                });
+                match filled.parse().ok().filter(|_| is_number) {
+                    Some(number) => Value::Int(number),
+                    None => Value::String(filled),
+                }
+            }
             Value::List(items) => {
                 let mut filled = Vec::new();
                 for item in items {
@@ -164,13 +173,28 @@ impl Answers {
 }
 
 impl Answer {
+    fn number(&self) -> Result<i64, String> {
+        let number = self.text.parse();
+        number.map_err(|_| {
+            "the recipe uses an answer as a number, but it is no whole number".to_owned()
+        })
+    }
+
     fn written(&self, form: Option<&str>) -> Result<String, String> {
         match form {
             None => Ok(escape_dollars(&self.text, self.keeps_references)),
             Some("ottl") => Ok(ottl_string(&self.text)),
             Some("ottl_regex") => Ok(ottl_string(&regex::escape(&self.text))),
+            Some("ottl_glob") => {
+                let regex = self.text.split('*').map(regex::escape).join(".*");
+                Ok(ottl_string(&format!("(?s)^{regex}$")))
+            }
+            Some("number") => self.number().map(|it| it.to_string()),
+            Some("rest") => self
+                .number()
+                .map(|it| 100_i64.saturating_sub(it).to_string()),
             Some(other) => Err(format!(
-                "the recipe uses the form `{other}`: use `ottl` or `ottl_regex`"
+                "the recipe uses the form `{other}`: use `ottl`, `ottl_regex`, `ottl_glob`, `number` or `rest`"
             )),
         }
     }

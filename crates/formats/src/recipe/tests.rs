@@ -37,6 +37,9 @@ service:
   pipelines:
     logs: {receivers: [otlp], processors: [redaction, batch], exporters: [otlp_http]}
 ";
+const OTHER_SIGNALS: &str = "    metrics: {receivers: [otlp], exporters: [otlp_http]}
+    traces: {receivers: [otlp], exporters: [otlp_http]}
+";
 const AUDIT: &str = "    logs/audit: {receivers: [otlp], exporters: [otlp_http/archive]}\n";
 const WEB: Placement<'static> = Placement {
     family: "hosts",
@@ -88,6 +91,12 @@ fn answered(recipe: &Recipe) -> Piece {
         ("path", "/a.log"),
         ("text", "ping"),
         ("target", "localhost:9100"),
+        ("metric", "go_*"),
+        ("span", "GET /healthz"),
+        ("percent", "10"),
+        ("regex", "(?P<status>[0-9]+)"),
+        ("key", "cost.centre"),
+        ("value", "7"),
     ]);
     let open = recipe
         .questions
@@ -99,7 +108,7 @@ fn answered(recipe: &Recipe) -> Piece {
 
 #[test]
 fn all_recipes_combine_and_a_retry_changes_nothing() {
-    let mut manifest = files(FAMILY, CONFIG);
+    let mut manifest = files(FAMILY, &format!("{CONFIG}{OTHER_SIGNALS}"));
     let mut recipes = built_in().to_vec();
     // With a second backend, the one for a new signal would be unclear.
     recipes.sort_by_key(|it| it.insert.is_some());

@@ -1,5 +1,6 @@
 //! Edits a list or map in flow style, so that the entries which stay keep their spelling, order and spaces.
 
+use itertools::Itertools;
 use otelconfig::value::Value;
 
 /// A longer collection is written again, because finding its entries is quadratic.
@@ -17,9 +18,19 @@ pub(super) enum Style {
 
 impl Style {
     fn write(self, value: &Value) -> String {
-        match self {
-            Style::Block | Style::Flow => value.to_string(),
-            Style::Json => super::write::to_json(value).to_string(),
+        match (self, value) {
+            (Style::Block | Style::Flow, _) => value.to_string(),
+            // Spaced as entries that are added later, so that the order of edits does not show in the text.
+            (Style::Json, Value::Map(map)) => {
+                let entry = |(key, it): (&String, _)| {
+                    format!("{}: {}", self.write(&Value::from(&**key)), self.write(it))
+                };
+                format!("{{{}}}", map.iter().map(entry).join(", "))
+            }
+            (Style::Json, Value::List(items)) => {
+                format!("[{}]", items.iter().map(|it| self.write(it)).join(", "))
+            }
+            (Style::Json, _) => super::write::to_json(value).to_string(),
         }
     }
 }

@@ -27,7 +27,9 @@ fn released_manifests_keep_their_hashes() {
             Manifest::Family(family) => (&family.name, hash_when_applied_again(family)),
             Manifest::Plan { name, spec } => (name, spec.hash()),
             Manifest::Overlay { spec, .. } => (&spec.name, spec.hash()),
-            Manifest::Budget(_) | Manifest::Policy(_) => panic!("no hash of it is stored"),
+            Manifest::Budget(_) | Manifest::Policy(_) | Manifest::Tenant(_) => {
+                panic!("no hash of it is stored")
+            }
         };
         assert_eq!(hash.to_hex(), frozen, "{name}");
     }

@@ -7,6 +7,7 @@ use otelconfig::add::overlay::signals;
 use otelconfig::add::overlay::{self, FILE, Insertion, Overlay};
 use otelconfig::add::sensitive::branch;
 use otelconfig::add::telemetry::{self, DEFAULT_INTERVAL_MS, Telemetry};
+use otelconfig::add::tenant::{self, Routing, Steps};
 use otelconfig::family::ability::{Abilities, Extras};
 use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
 use otelconfig::judge::leak_test::Signal;
@@ -45,6 +46,17 @@ pub fn compose(
     roles: &[Role],
     overlays: &[(&Overlay, &[String])],
 ) -> Result<Vec<Role>, ComposeError> {
+    compose_with_tenants(family, roles, overlays, &Steps::new())
+}
+
+/// As [`compose`], with the steps of the teams that the roles grant to. Those come after the other overlays, and before
+/// masking.
+pub fn compose_with_tenants(
+    family: &str,
+    roles: &[Role],
+    overlays: &[(&Overlay, &[String])],
+    steps: &Steps,
+) -> Result<Vec<Role>, ComposeError> {
     let forms = Vec::from_iter(overlays.iter().map(|(overlay, _)| {
         let form = overlay.for_family(family);
         form.map(|it| (form_hash(&it), it))
@@ -81,21 +93,52 @@ pub fn compose(
                 }
             }
         }
+        let tenants = tenants_form(role, steps);
         for forms in [&mut applying, &mut natively] {
+            forms.extend(tenants.as_ref().map(|(form, hash)| (form, *hash)));
             forms.sort_by_key(|(overlay, _)| overlay.sensitive.is_some());
         }
 
-        for (field, config, addons) in [
-            ("config", &mut role.config, &role.addons[..]),
-            ("baseline", &mut role.baseline, &[][..]),
+        let of_baseline = Vec::from_iter(
+            applying
+                .iter()
+                .copied()
+                .filter(|(it, _)| it.routing.is_none()),
+        );
+        for (field, config, addons, forms) in [
+            ("config", &mut role.config, &role.addons[..], &applying),
+            ("baseline", &mut role.baseline, &[][..], &of_baseline),
         ] {
             config.retain(|key, _| !overlay::is_file(key));
-            add_files(config, addons, &applying)
+            add_files(config, addons, forms)
                 .map_err(|(overlay, cause)| error(overlay, field, cause))?;
         }
         role.extras = composed_extras(role, &applying, &natively);
     }
     Ok(roles)
+}
+
+/// A role's tenants as an overlay, with its hash. They change the same lists, so they are written into the same file.
+fn tenants_form(role: &Role, steps: &Steps) -> Option<(Overlay, Digest)> {
+    let grants = role.tenants.as_ref()?.grants.clone();
+    let granted = steps.iter().filter(|(team, _)| grants.contains_key(*team));
+    let routing = Routing {
+        // Reading the manifest has reported an error.
+        intakes: crate::family::tenancy::intakes(role)?.ok()?,
+        steps: granted
+            .map(|(team, own)| (team.clone(), own.clone()))
+            .collect(),
+        grants,
+    };
+
+    // It is only the key of a cache.
+    let hash = Digest::of("muster.routing.v1", &[format!("{routing:?}").as_bytes()]);
+    let form = Overlay {
+        name: format!("{}s", tenant::RESERVED),
+        routing: Some(Box::new(routing)),
+        ..Overlay::default()
+    };
+    Some((form, hash))
 }
 
 /// A role's defaults, with the overlays' files for each set of abilities. Those files repeat the lists that durability
@@ -304,12 +347,17 @@ fn add_file<'o>(
         return Ok(());
     }
     // A host's local file may list the masking processor in a pipeline of any signal.
-    if LocalConfig::of(config) == LocalConfig::Replace {
+    let has_local_files = LocalConfig::of(config) != LocalConfig::Replace;
+    if !has_local_files {
         trim_signals(&mut generated, &base, overlays);
     }
+    mask_once(&mut generated, &base, overlays, has_local_files);
     generated = durability::protect_added(config, &authored, generated);
-    if !config.contains_key(telemetry::FILE) {
-        let interval_ms = intervals_ms.into_iter().min();
+    if let Some(interval_ms) = intervals_ms
+        .into_iter()
+        .min()
+        .filter(|_| !config.contains_key(telemetry::FILE))
+    {
         generated = with_reader(generated, &authored, interval_ms);
     }
     // Delivery hashes cover this text. It names no version, so a version that changes nothing here restarts no collector.
@@ -327,6 +375,18 @@ fn add_file<'o>(
     overlay::verify(&authored, &generated, &merged).map_err(|cause| (*first, cause))
 }
 
+/// Leaves masking out of the pipelines that get only masked records, and add no text to them.
+fn mask_once(generated: &mut Map, authored: &Map, overlays: &[&Overlay], has_local_files: bool) {
+    let masking = overlays.iter().filter(|it| it.masking().is_some());
+    let mut whole = None;
+    for insertion in masking.flat_map(|it| &it.insert) {
+        let whole = whole.get_or_insert_with(|| {
+            Value::Map(otelconfig::read::merge::over(authored.clone(), generated))
+        });
+        overlay::once::leave_out(generated, whole, &insertion.id, has_local_files);
+    }
+}
+
 /// Removes the masking and counting of signals that the role does not have, which can be two thirds of the file.
 fn trim_signals(generated: &mut Map, authored: &Map, overlays: &[&Overlay]) {
     let trimmed = overlays
@@ -342,13 +402,13 @@ fn trim_signals(generated: &mut Map, authored: &Map, overlays: &[&Overlay]) {
 }
 
 /// Counts reach Muster with the collector's own metrics. A config that cannot have the reader stays masked, but blind.
-fn with_reader(generated: Map, authored: &Map, interval_ms: Option<u64>) -> Map {
+fn with_reader(generated: Map, authored: &Map, interval_ms: u64) -> Map {
     let telemetry = Telemetry {
-        interval_ms: interval_ms.unwrap_or(DEFAULT_INTERVAL_MS),
+        interval_ms,
         ..Telemetry::default()
     };
 
-    // Only a counter adds connectors.
+    // Without a connector, there is no counter.
     let reader = generated
         .contains_key(Kind::Connector.section())
         .then(|| telemetry.overlay(&Value::Map(authored.clone())));

@@ -39,6 +39,7 @@ fn role(files: &[(&str, &str)]) -> Role {
         )
     };
     Role {
+        tenants: Default::default(),
         name: "agent".into(),
         selector: primitives::selector::Selector::parse("*").unwrap(),
         after: vec![],

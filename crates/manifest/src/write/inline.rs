@@ -2,8 +2,8 @@
 
 use otelconfig::value::Value;
 
-use super::Manifest;
-use super::write::document;
+use super::document;
+use crate::Manifest;
 
 /// Keys that go before all others, in this order.
 const FIRST: [&str; 9] = [

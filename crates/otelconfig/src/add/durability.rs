@@ -159,7 +159,7 @@ pub fn for_added_components(config: &Value, edition: Edition) -> Map {
     let mut additions = Additions::new(config);
     additions.protect_components(edition);
     // A role with an older file must keep its hash.
-    if routing::waits(config) {
+    if routing::waits(config) || crate::add::tenant::is_on(config) {
         additions.wait_behind_routing();
     }
     additions.added

@@ -1,6 +1,7 @@
 //! Overlays: components that a fleet-wide role adds to the configs of many families.
 
 mod compose;
+pub mod once;
 mod remove;
 pub mod signals;
 pub mod stages;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 
 use crate::add::secret;
 use crate::add::sensitive::{Pattern, Rules, Sensitive, branch};
+use crate::add::tenant::{self, Routing};
 use crate::family::ConfigMap;
 use crate::family::ability::{Abilities, Extras};
 use crate::judge::exception::Exception;
@@ -62,6 +64,9 @@ pub struct Overlay {
     /// See [`secret::Version::id`]. Empty for any other overlay.
     #[serde(default)]
     pub secret_id: String,
+    /// Set in the form that stands for a role's tenants while it is composed. That is never stored.
+    #[serde(skip)]
+    pub routing: Option<Box<Routing>>,
 }
 
 /// Where a component goes.
@@ -160,9 +165,20 @@ impl Overlay {
     /// collector's config, or if a reference hides its pipelines.
     pub fn gaps(&self, config: &Value) -> Option<Vec<String>> {
         let (config, mut gaps) = (Config::of(config), Vec::new());
+        let covered = |it: &Insertion| match it.kind {
+            Kind::Processor => once::covered(config, &it.id),
+            _ => Default::default(),
+        };
+        let covered = Vec::from_iter(self.insert.iter().map(covered));
+
         for pipeline in config.pipelines() {
-            for insertion @ Insertion { kind, id, .. } in &self.insert {
-                if !insertion.targets(pipeline).ok()? {
+            for (insertion @ Insertion { kind, id, .. }, covered) in
+                self.insert.iter().zip(&covered)
+            {
+                let may_leave_out = self.sensitive.is_some() || tenant::is_routed(pipeline);
+                if !insertion.targets(pipeline).ok()?
+                    || may_leave_out && covered.contains(pipeline.id)
+                {
                     continue;
                 }
                 if pipeline.stage(*kind).is_hidden() {
@@ -328,6 +344,15 @@ impl Insertion {
             return Ok(false);
         }
         if self.kind == Kind::Processor {
+            return Ok(true);
+        }
+        // Tenants are composed after such an overlay, so its components stay in the role's own pipelines.
+        if tenant::is_routed(pipeline)
+            || self.kind == Kind::Receiver && tenant::is_generated(pipeline.id)
+        {
+            return Ok(false);
+        }
+        if self.kind == Kind::Exporter && tenant::is_intake(pipeline) {
             return Ok(true);
         }
         // On both sides of a connector, a receiver or an exporter would handle the same data twice.

@@ -8,6 +8,7 @@ fn role(name: &str, after: &[&str]) -> Role {
         content_type: "text/yaml".into(),
     };
     Role {
+        tenants: Default::default(),
         name: name.into(),
         selector: Selector::parse("*").unwrap(),
         after: after.iter().map(|s| (*s).to_owned()).collect(),

@@ -140,6 +140,7 @@ mod tests {
 
     fn role(name: &str, selector: &str) -> Role {
         Role {
+            tenants: Default::default(),
             name: name.into(),
             selector: Selector::parse(selector).unwrap(),
             after: vec![],

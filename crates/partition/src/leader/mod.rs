@@ -44,6 +44,7 @@ pub mod tasks;
 mod troubled;
 mod upkeep;
 mod usage;
+mod volume;
 mod writer;
 
 use std::collections::{BTreeSet, HashMap};
@@ -83,6 +84,7 @@ pub use state::partition::{
 pub use state::retention::Retention;
 pub use troubled::{Sender, TroubledRoute};
 pub use usage::{Measured, Recorded, Usages};
+pub use volume::VOLUME_SLOT_MS;
 
 use crate::control::Control;
 use crate::ledger::{Log, ProposeError};

@@ -51,6 +51,7 @@ pub struct Usages {
     unrecorded: Option<Vec<(Uid, Interval)>>,
     pub(super) logs: BTreeMap<Uid, Log>,
     pub(super) messages: Messages,
+    pub(super) volume: super::volume::Slots,
 }
 
 /// A group of agents whose rates and troubles are added up.
@@ -263,6 +264,11 @@ impl Partition {
             let series = usages.series.entry(uid).or_default();
             let since_ms = series.latest().map_or(0, |it| it.to_ms);
             let counted = series.record(export, &mut usages.layouts);
+            if series.latest().is_some_and(|it| it.to_ms > since_ms) {
+                usages
+                    .volume
+                    .add(row, series, since_ms == 0, [now, self.monotonic_ms()]);
+            }
             usages.troubled.note(uid, series, since_ms);
             usages.unrecorded.take_if(|it| it.len() >= UNRECORDED_MAX);
             if let Some(queue) = &mut usages.unrecorded {
@@ -366,6 +372,7 @@ fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
             queue_fill: sample.queue_fill,
         },
         components: sample.components.into_iter().filter_map(counters).collect(),
+        tenants: sample.tenants.into_iter().filter_map(counters).collect(),
         omitted_components: Omitted {
             all: sample.omitted_components,
             processors: sample.omitted_processors,

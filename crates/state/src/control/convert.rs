@@ -99,6 +99,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         feature_gates,
         addons,
         extras: _,
+        tenants,
     } = stored;
     Some(Role {
         name: name.clone(),
@@ -110,6 +111,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         feature_gates: feature_gates.clone(),
         addons: addons.iter().map(addon).collect(),
         extras: extras(stored),
+        tenants: tenants.as_ref().map(super::tenants::tenancy),
     })
 }
 
@@ -133,6 +135,7 @@ pub fn role_to_store(role: &Role) -> store::Role {
         feature_gates,
         addons,
         extras,
+        tenants,
     } = role;
     let layer = |(needed, files): (&Abilities, _)| {
         let files = config_map_to_store(files);
@@ -154,6 +157,7 @@ pub fn role_to_store(role: &Role) -> store::Role {
         addons: addons.iter().map(addon).collect(),
         feature_gates: feature_gates.clone(),
         extras: extras.0.iter().map(layer).collect(),
+        tenants: tenants.as_ref().map(super::tenants::tenancy_to_store),
     }
 }
 

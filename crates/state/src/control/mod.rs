@@ -14,6 +14,7 @@ mod plans;
 pub mod secrets;
 mod snapshot;
 pub mod storage;
+pub mod tenants;
 pub mod tokens;
 pub mod variables;
 
@@ -66,6 +67,8 @@ pub struct Documents {
     /// By `secret/NAME`. See [`secrets`].
     pub secrets: BTreeMap<String, Doc<store::Family>>,
     pub secret_values: secrets::Values,
+    /// By name, including deleted ones. See [`tenants`].
+    pub tenants: BTreeMap<String, Doc<store::Tenant>>,
     /// Fleet-wide policies, by name.
     pub policies: BTreeMap<String, Doc<store::FleetPolicy>>,
     /// By family and number.
@@ -146,6 +149,7 @@ pub const TABLES: &[u8] = &[
     table::OVERLAY,
     table::SECRET_VALUE,
     table::POLICY,
+    table::TENANT,
     table::STORAGE,
 ];
 
@@ -220,6 +224,7 @@ impl Documents {
             }
             table::OVERLAY => set(&mut self.overlays, name, document),
             table::POLICY => set(&mut self.policies, name, document),
+            table::TENANT => set(&mut self.tenants, name, document),
             table::PLAN => set(&mut self.plans, name, document),
             table::ROLLOUT => self.rollouts.take(&name, document, is_on_disk),
             table::PREVIEW => set(&mut self.previews, name, document),

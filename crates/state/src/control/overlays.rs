@@ -224,6 +224,7 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
         })
     };
     Some(Overlay {
+        routing: None,
         name: match secret::is_qualified(&version.family) {
             true => version.family.clone(),
             false => version.family.strip_prefix(PREFIX)?.to_owned(),

@@ -298,6 +298,7 @@ mod tests {
     fn a_revision_is_rendered_once_and_a_role_without_variables_never() {
         let role = |name: &str, body: &str| {
             super::super::role_to_store(&otelconfig::family::Role {
+                tenants: Default::default(),
                 name: name.into(),
                 selector: primitives::selector::Selector::all(),
                 after: vec![],

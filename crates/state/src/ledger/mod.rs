@@ -104,8 +104,12 @@ pub mod table {
     pub const INCIDENT_EXPLANATION: u8 = 47;
     /// `store::SecretValue` by `secret/NAME`, 0, version.
     pub const SECRET_VALUE: u8 = 48;
+    /// `store::Tenant` by name.
+    pub const TENANT: u8 = 49;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
+    /// In a partition: `store::VolumeDay` by the day's number, big endian, and a `store::VolumeCheckpoint` under `checkpoint`.
+    pub const VOLUME: u8 = 51;
     /// `store::AcceptedTokens` by the name of their family.
     pub const ACCEPTED_TOKENS: u8 = 55;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the

@@ -147,6 +147,7 @@ fn drop_oversized_bodies(agent: &mut store::Agent, merged: &mut Merged) {
 pub fn transition(at_ms: u64, kind: &str, from: &str, to: &str, detail: &str) -> Transition {
     let detail = cut(detail, 512);
     Transition {
+        hash: vec![],
         at_ms,
         kind: kind.to_owned(),
         from: from.to_owned(),

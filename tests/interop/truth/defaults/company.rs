@@ -31,7 +31,7 @@ pub struct Company {
     /// The family, whose only role gets `config`.
     pub family: Value,
     pub config: Value,
-    runtime: Runtime,
+    pub runtime: Runtime,
 }
 
 pub struct Host {

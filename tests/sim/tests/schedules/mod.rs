@@ -25,8 +25,8 @@ const WITHOUT_EFFECT: &str = "AddWebhook AgentHistory AgentsAt Backup BatchGetAg
     DeletePolicy DeleteSource ExplainApply ExplainIncident GroupAgents ImportFamily MaskConfig ParseValues PlanCluster Preview
     RemoveWebhook ReviewContent ReviewRollout RotateSigningKey RunSample ServerInfo SetExpectation SetSource TestWebhook ValidateRevision VerifyAudit";
 
-/// These can. The schedules have no tokens, secrets, approvals, budgets or regions, and their overlay stays.
-const NOT_GENERATED: &str = "AbandonRegion AcceptToken Adopt AnswerCheck ApplyPlan Approve ApproveDeletion DeleteBudget DeleteOverlay
+/// These can. The schedules have no tokens, secrets, tenants, approvals, budgets or regions, and their overlay stays.
+const NOT_GENERATED: &str = "AbandonRegion AcceptToken Adopt AnswerCheck ApplyPlan Approve ApproveDeletion ChangeTenant DeleteBudget DeleteOverlay
     Enroll Reject RemoveNode RetireSecret RevokeCredential RevokeToken RotateToken SetSecret";
 
 #[test]

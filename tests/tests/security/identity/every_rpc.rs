@@ -33,7 +33,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
          RenderOverlays MaskConfig ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus \
-         ListSecrets GetSecret",
+         ListSecrets GetSecret ListTenants GetTenant GetVolume",
     ),
     (
         ALL,
@@ -52,7 +52,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
     (
         "editor admin",
         Reach::Filtered,
-        "ForgetAgents SetSecret RetireSecret",
+        "ForgetAgents SetSecret RetireSecret ChangeTenant",
     ),
     (
         "editor admin",

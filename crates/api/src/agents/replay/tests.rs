@@ -2,6 +2,7 @@ use super::*;
 
 fn at(at_ms: u64, kind: &str, from: &str, detail: &str) -> Transition {
     Transition {
+        hash: vec![],
         at_ms,
         kind: kind.to_owned(),
         from: from.to_owned(),

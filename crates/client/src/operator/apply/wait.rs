@@ -28,9 +28,13 @@ pub async fn for_rollouts(
     out: Output,
 ) -> Result<(), Failure> {
     let began = Instant::now();
-    // Only families and overlays have revisions. The caller reports those whose start was refused.
+    // Only families, overlays and tenants have revisions. The caller reports those whose start was refused.
     let is_due = |it: &&Applied| it.revision != 0 && it.not_started.is_empty();
-    let due: Vec<&Applied> = response.results.iter().filter(is_due).collect();
+    let (tenants, due): (Vec<&Applied>, Vec<_>) = response
+        .results
+        .iter()
+        .filter(is_due)
+        .partition(|it| it.kind == "Tenant");
     let behind = match due.iter().any(|it| it.rollout.is_empty()) {
         true => match not_synced(source, client).await {
             Err(refused) if refused.code() == Code::Permission => of_team(&due, client).await?,
@@ -63,6 +67,18 @@ pub async fn for_rollouts(
             _ => return Err(failure),
         };
         failures.push(format!("{}: {why}", object(result)));
+    }
+    for result in tenants {
+        let left = timeout.map(|it| it.saturating_sub(began.elapsed()));
+        match crate::operator::tenants::wait(&result.name, left, client).await {
+            _ if !result.held.is_empty() => {
+                failures.push(format!("{}: {}", object(result), clean(&result.held)))
+            }
+            Err(failure) if failure.code() == Code::NotCompleted => {
+                failures.push(failure.to_string().replacen("error: ", "", 1))
+            }
+            waited => drop(waited?),
+        }
     }
     if failures.is_empty() {
         return Ok(());

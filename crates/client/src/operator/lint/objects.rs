@@ -1,5 +1,6 @@
 //! Checks parsed manifests alone and against each other, with the functions that the server uses.
 
+use formats::recipe::tenant::{compile, name_steps};
 use manifest::locate::{Document, Place};
 use manifest::{FamilySpec, Manifest, checks};
 use otelconfig::add::overlay::Overlay;
@@ -24,6 +25,7 @@ impl Object<'_> {
             Manifest::Plan { name, .. } => format!("plan/{name}"),
             Manifest::Overlay { spec, .. } => otelconfig::add::overlay::qualified(&spec.name),
             Manifest::Policy(policy) => format!("policy/{}", policy.name),
+            Manifest::Tenant(tenant) => format!("tenant/{}", tenant.name),
             Manifest::Budget(_) => "budget/fleet".to_owned(),
         }
     }
@@ -40,6 +42,18 @@ impl Object<'_> {
             Manifest::Overlay { spec, .. } => Some((self, spec)),
             _ => None,
         }
+    }
+
+    /// Only the server knows a tenant's grant, so any path passes here.
+    fn step_problem(&self) -> Option<Problem> {
+        let Manifest::Tenant(tenant) = &self.manifest else {
+            return None;
+        };
+        let mut steps = tenant.steps.clone();
+        name_steps(&mut steps);
+
+        let (at, why) = compile(&steps, None, |_| Ok(())).err()?;
+        Some(self.error(self.document.field(&format!("spec.steps[{at}]")), why))
     }
 
     fn error(&self, place: Place, message: String) -> Problem {
@@ -65,6 +79,7 @@ pub fn check(objects: &[Object<'_>], local_configs: bool) -> Vec<Problem> {
     rules.overlays.dedup_by_key(|(_, overlay)| &overlay.name);
     let mut problems = conflicts(objects);
     for object in objects {
+        problems.extend(object.step_problem());
         problems.extend(
             object
                 .family()

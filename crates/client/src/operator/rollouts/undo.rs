@@ -1,12 +1,13 @@
 //! `muster rollout undo`: asks the server what undoing the last change takes, confirms it, and does that.
 
 use clap::Args;
+use proto::api::change_tenant_request::Change;
 use proto::api::{self, UndoAction};
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Rollouts, idempotency_key};
 use crate::operator::rollout::{Until, read, show};
-use crate::operator::{backlogs, start, watch};
+use crate::operator::{backlogs, start, tenants, watch};
 use crate::output::{Output, confirm, notice};
 use crate::render::text::clean;
 
@@ -22,7 +23,7 @@ Examples:
 
 #[derive(Args)]
 pub struct UndoArgs {
-    /// Name of the family, overlay/NAME, or the ID of its last rollout
+    /// Name of the family, overlay/NAME, tenant/NAME, or the ID of its last rollout
     family: String,
     /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -52,6 +53,18 @@ pub struct UndoArgs {
 }
 
 pub async fn run(args: UndoArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    if let Some(name) = tenants::named_in(&args.family) {
+        if !args.plan.is_empty() {
+            return Err(tenants::no_own_rollout());
+        }
+        confirm(
+            args.yes,
+            &format!("Undo the last change of tenant {}?", clean(name)),
+        )?;
+        let wait = args.wait.then_some(args.until.timeout);
+        return tenants::order(name, Change::Undo(true), args.reason, wait, client, out).await;
+    }
+
     let action = format!("undo {}", args.family);
     let mut request = api::UndoRolloutRequest {
         id: args.family,

@@ -57,7 +57,7 @@ pub fn read(files: &[proto::api::Manifest]) -> Result<Objects, Failure> {
                     }
                 }
                 Manifest::Policy(policy) => objects.policies.push(policy),
-                Manifest::Plan { .. } | Manifest::Budget(_) => {}
+                Manifest::Plan { .. } | Manifest::Budget(_) | Manifest::Tenant(_) => {}
             }
         }
     }
@@ -159,6 +159,7 @@ fn alone(overlay: &Overlay) -> Result<Subject, Failure> {
         content_type: "text/yaml".to_owned(),
     };
     let role = Role {
+        tenants: Default::default(),
         name: "minimal".to_owned(),
         selector: Selector::all(),
         after: vec![],

@@ -53,7 +53,7 @@ pub(super) fn build(
     for of_partition in &mut candidates {
         of_partition.retain(|it| is_served(it, &accepted, revision));
     }
-    if !stored.parent.is_empty() {
+    if !lookup::is_own_change(stored) {
         let documents = cx.control.read().clone();
         for of_partition in &mut candidates {
             beside::keep_members(&documents, stored, of_partition);
@@ -88,7 +88,7 @@ pub(super) fn build(
         members: candidates.iter().map(list).collect(),
         versions: versions(cx, &candidates),
         // One overlay's components, or a restart, do not change what a role accepts from another.
-        lost: match stored.parent.is_empty() && stored.restart.is_none() {
+        lost: match lookup::is_own_change(stored) && stored.restart.is_none() {
             true => preview::lost_before(&assignment.rollout, revision, &candidates),
             false => BTreeMap::new(),
         },

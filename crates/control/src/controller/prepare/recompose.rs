@@ -1,12 +1,13 @@
 //! Gives a rollout that has not begun the overlays and secrets that its family has got while it waited.
 
 use partition::control::Documents;
+use partition::control::tenants::tenants_of;
 use partition::ledger::{self, act, put, table};
 use proto::store;
 
 use super::{NotOpened, Target};
 use crate::controller::beside::retarget;
-use crate::revisions::compose::{Uses, deliverable};
+use crate::revisions::compose::{Uses, deliverable, with_tenants};
 
 /// `None` if its target has those overlays. Approvals belong to the original revision, so they still hold.
 pub(super) fn entry(
@@ -17,8 +18,11 @@ pub(super) fn entry(
     if !stored.parent.is_empty() {
         return Ok(None);
     }
-    let composed =
-        deliverable(documents, revision).map_err(|it| NotOpened::Abort(it.to_string()))?;
+    let composed = match stored.train {
+        Some(_) => with_tenants(documents, revision, tenants_of(revision)),
+        None => deliverable(documents, revision),
+    };
+    let composed = composed.map_err(|it| NotOpened::Abort(it.to_string()))?;
     if Uses::of(&composed) == Uses::of(revision) {
         return Ok(None);
     }

@@ -28,12 +28,13 @@ const TOP_UP_MS: u64 = 10_000;
 pub(super) struct WaveReplies<'a> {
     sample: Cow<'a, store::WaveSample>,
     checks: Vec<Check>,
-    /// See [`evidence::Wave`] for these five.
+    /// See [`evidence::Wave`] for these six.
     accepted: BTreeSet<String>,
     may_ask: bool,
     is_return: bool,
     needs_metrics: bool,
     untested_key: Option<Vec<String>>,
+    tenants: evidence::tenants::Rules,
     members: Vec<Agent>,
     extra: Vec<Agent>,
     control: Vec<Agent>,
@@ -93,13 +94,15 @@ impl WaveMeasurement {
             .checks
             .iter()
             .any(|it| it.check == Check::Flow && !it.observe);
-        let may_ask = is_enforced && !is_urgent && !stored.back;
+        // No operator watches a rollout for tenants, so a question would only hold up every team.
+        let may_ask = is_enforced && !is_urgent && !stored.back && stored.train.is_none();
         let is_return = is_enforced && stored.back && stored.parent.is_empty();
 
         let needs_metrics = setup.needs_metrics(cx, stored, role, *wave);
         let untested_key = is_enforced
             .then(|| setup.untested_key(cx, stored, role))
             .flatten();
+        let tenants = setup.tenant_rules(stored, role, untested_key.as_deref().unwrap_or_default());
 
         let checks = Vec::from_iter(gate.checks.into_iter().map(|it| it.check));
         let of_role = stored.samples.iter().filter(|it| it.role == *role);
@@ -146,6 +149,7 @@ impl WaveMeasurement {
                 is_return,
                 needs_metrics,
                 untested_key,
+                tenants,
                 members,
                 extra,
                 control,
@@ -228,6 +232,7 @@ impl WaveMeasurement {
             is_return,
             needs_metrics,
             untested_key,
+            tenants,
             control,
             leaks,
             ..
@@ -249,6 +254,7 @@ impl WaveMeasurement {
             is_return,
             needs_metrics,
             untested_key,
+            tenants,
             senders: senders.cloned().unwrap_or_default(),
             has_passed: sample.passed,
             watched_ms: self.watched_ms,

@@ -6,6 +6,7 @@ use fleet::bucket::Bucket;
 use fleet::evidence::{Agent, Baseline, Mean, Progress, known_losses, running_since};
 use fleet::flows::address::{ADDRESSES, declared};
 use fleet::usage::components::COMPONENTS_MAX;
+use fleet::usage::series::Series;
 use itertools::Itertools;
 use primitives::selector::Facts;
 use proto::store::{self, Link};
@@ -210,6 +211,11 @@ impl Query for ReadSample {
             episodes: partition.episodes(uid),
             progress,
             usage: partition.usage(uid),
+            tenants: partition
+                .usages()
+                .series(uid)
+                .map(Series::tenant_totals)
+                .unwrap_or_default(),
         };
         found.into_iter().map(agent).collect()
     }

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::revisions::overlay_progress::newest_children;
-use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX, WITHOUT_METRICS};
+use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX, WITHOUT_METRICS, tenants};
 use fleet::rollout::{Rollout, State};
 use fleet::usage::components::Signal;
-use otelconfig::add::secret;
 use otelconfig::add::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::add::{secret, tenant};
 use partition::client::Batch;
 use partition::control::settings;
 use partition::ledger::now_ms;
@@ -21,6 +20,7 @@ use super::query::ChooseSample;
 use super::{accepted_or_stopping, balance, find, has_failed_for_drops, passed, regressed_roles};
 use crate::context::Context;
 use crate::revisions::drops::newly_declared;
+use crate::revisions::overlay_progress::newest_children;
 
 /// The revisions' settings that matter here.
 pub(super) struct SampleSettings {
@@ -73,12 +73,40 @@ impl SampleSettings {
         let documents = cx.control.read();
         let shares = settings(self.to.settings.as_ref()).shares();
         let from = self.from.as_deref();
+
+        // Each tenant is judged by the shares of its own steps.
+        let has_tenants = self
+            .to
+            .roles
+            .iter()
+            .any(|it| it.name == role && it.tenants.is_some());
+        let of_tenants = has_tenants.then(|| (tenant::FOLDED.to_owned(), 1.0));
         Declared {
             signals: Signal::ALL.map(|it| shares.of_signal(role, it.name())),
             overlays: Signal::ALL
                 .map(|it| newly_declared(&documents, from, &self.to, role, it.name())),
-            components: shares.of_components(role),
+            components: shares
+                .of_components(role)
+                .into_iter()
+                .chain(of_tenants)
+                .collect(),
         }
+    }
+
+    /// `new_keys` are those of [`Self::untested_key`].
+    pub fn tenant_rules(
+        &self,
+        stored: &store::Rollout,
+        role: &str,
+        new_keys: &[String],
+    ) -> tenants::Rules {
+        super::tenants::rules(
+            self.from.as_deref(),
+            &self.to,
+            role,
+            stored.train.is_some(),
+            new_keys,
+        )
     }
 
     /// Whether either revision makes collectors send metrics.
@@ -95,8 +123,8 @@ impl SampleSettings {
             .or((!self.is_configured()).then_some(DEFAULT_INTERVAL_MS))
     }
 
-    /// Whether a wave asks if none of its members sends metrics. Masking must not wait for that, a secret has [`Self::untested_key`], and a role whose earlier
-    /// waves were measured has shown that the change works.
+    /// Whether a wave asks if none of its members sends metrics. Masking must not wait for that, a secret has
+    /// [`Self::untested_key`], and a role whose earlier waves were measured has shown that the change works.
     pub fn needs_metrics(
         &self,
         cx: &Context,

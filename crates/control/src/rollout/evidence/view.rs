@@ -18,6 +18,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         examples,
         missing,
         asks,
+        tenants,
         ..
     } = report;
 
@@ -28,6 +29,10 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
     };
     api::CheckEvidence {
         asks: asks && outcome == api::Outcome::Inconclusive,
+        tenants: tenants
+            .into_iter()
+            .map(|(team, detail)| api::TenantFailure { team, detail })
+            .collect(),
         errors: vec![],
         errors_not_collected: false,
         missing_agents: missing.len() as u32,

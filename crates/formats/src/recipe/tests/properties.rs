@@ -165,6 +165,10 @@ fn pieces(keeps: fn(&Recipe) -> bool) -> Vec<&'static Recipe> {
     built_in().iter().filter(|it| keeps(it)).collect()
 }
 
+fn needs_other_signal(recipe: &Recipe) -> bool {
+    matches!(recipe.insert.as_deref(), Some("metrics" | "traces"))
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 96,
@@ -195,7 +199,7 @@ proptest! {
     fn removing_any_recipe_restores_the_delivery_whatever_came_after_it(
         family in families(),
         lists in lists(),
-        recipes in subsequence(pieces(|it| it.category != "metrics"), 1..=3).prop_shuffle(),
+        recipes in subsequence(pieces(|it| it.category != "metrics" && !needs_other_signal(it)), 1..=3).prop_shuffle(),
     ) {
         let original = family.manifest(&lists);
         let with_all = |recipes: &[&Recipe]| {
@@ -213,8 +217,13 @@ proptest! {
 
 #[test]
 fn removing_each_recipe_restores_the_files() {
-    let original = files(FAMILY, CONFIG);
     for recipe in built_in() {
+        let others = if needs_other_signal(recipe) {
+            OTHER_SIGNALS
+        } else {
+            ""
+        };
+        let original = files(FAMILY, &format!("{CONFIG}{others}"));
         let added = add(&original, &answered(recipe), WEB).unwrap();
         assert_ne!(delivery(&added), delivery(&original), "{}", recipe.id);
         assert_eq!(

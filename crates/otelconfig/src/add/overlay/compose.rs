@@ -47,6 +47,11 @@ pub fn compose(
     components: &Value,
 ) -> Result<Map, Error> {
     let config = Value::Map(merge::over(config.clone(), &generated));
+    if let Some(routing) = &overlay.routing {
+        let routed = routing.generate(&config, &generated);
+        return Ok(merge::over(generated, &routed));
+    }
+
     let mut additions = Additions::new(&config);
     let mut inserted = false;
     section(&config, &PIPELINES)?;

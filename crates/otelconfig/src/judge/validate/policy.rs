@@ -64,9 +64,10 @@ impl Policy {
             .filter(|it| [it.id, it.signal()].contains(&selected))
         {
             let listed = pipeline.stage(Kind::Processor);
-            if listed
-                .visible()
-                .any(|id| names(Kind::Processor, processor, id))
+            if crate::add::tenant::is_routed(pipeline)
+                || listed
+                    .visible()
+                    .any(|id| names(Kind::Processor, processor, id))
                 || type_of(processor) == "batch"
                     && crate::add::durability::batches_in_queues(merged, pipeline)
             {

@@ -7,6 +7,7 @@ use super::destinations::{self, Destination, Purpose};
 use super::routes::{Peer, Routes, Use};
 use super::{Allowlist, Component, Stray};
 use crate::add::sensitive::masks;
+use crate::add::tenant;
 use crate::read::model::{self, Config, Graph, Kind, Output, Trait, type_of};
 use crate::value::Value;
 use primitives::selector::Pattern;
@@ -141,9 +142,9 @@ impl Topology {
                     });
                 }
                 let is_unmasked = unmasked.contains(&*pipeline.id);
-                for (id, destinations) in
-                    pipeline.exporters.iter().map(|at| &self.destinations[*at])
-                {
+                // A tenant's backend is in its own balance, and not in the role's.
+                let exporters = pipeline.exporters.iter().map(|at| &self.destinations[*at]);
+                for (id, destinations) in exporters.filter(|it| tenant::team_of(&it.0).is_none()) {
                     uses.push(Use {
                         peer: peer(id, destinations, signal),
                         id,

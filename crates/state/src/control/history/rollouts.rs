@@ -27,6 +27,8 @@ pub struct RolloutSummary {
     pub updates_target: bool,
     /// It only restarts some collectors, so it proves nothing about the others.
     pub is_restart: bool,
+    /// It carries tenants' changes.
+    pub is_train: bool,
     pub has_overrides: bool,
     pub awaits_review: bool,
 }
@@ -162,6 +164,7 @@ impl Rollouts {
             is_child: !fields.parent.is_empty(),
             is_beside: !fields.beside.is_empty(),
             is_restart: fields.restart.is_some(),
+            is_train: fields.train.is_some(),
             updates_target: fields.updates_target,
             has_overrides: !fields.overrides.is_empty(),
             awaits_review: fields.debt.is_some_and(|it| it.reviewed_ms == 0),

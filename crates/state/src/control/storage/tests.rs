@@ -281,6 +281,7 @@ fn summaries_have_the_fields_of_their_documents() {
     };
     store.commit(vec![put_any(table::ROLLOUT, "ro-1", &rollout)]);
     let expected = RolloutSummary {
+        is_train: false,
         is_beside: false,
         is_restart: false,
         updates_target: false,

@@ -338,6 +338,9 @@ impl Evaluator<'_> {
             if self.is_reoffer { REOFFER_SUFFIX } else { "" }
         );
         self.note_transition(kind, "", kind, &detail);
+        if let Some(noted) = self.merged.transitions.last_mut() {
+            noted.hash.clone_from(&delivery.hash);
+        }
     }
 
     /// Identifies a report without a message, so that its retry gets the same offer. Otherwise empty.

@@ -55,6 +55,7 @@ fn a_finding_names_its_resource_and_expects_no_local_file() {
 fn a_role_must_select_only_bridges_and_have_a_baseline() {
     let errors = |selector: &str| {
         let role = Role {
+            tenants: Default::default(),
             name: "bridge".into(),
             selector: Selector::parse(selector).unwrap(),
             after: vec![],
