@@ -62,7 +62,7 @@ test('an admin sets up a team, whose editor can start without an error', async (
     Flows: [],
     Protection: ['Leaks', 'Compliance'],
     Rollouts: ['Rollouts', 'Plans', 'Freezes', 'Pins'],
-    Configs: ['Families', 'Overlays', 'Secrets'],
+    Configs: ['Families', 'Overlays', 'Secrets', 'Tenants'],
     Connect: [],
     Manual: [],
   }

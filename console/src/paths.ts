@@ -54,6 +54,7 @@ export const paths = {
   newOverlay: (params?: Pick<AgentFilter, 'lacks' | 'pipeline'>) => withParams('/overlays/_new', params),
   editOverlay,
   secret,
+  tenant: (name: string) => `/tenants/${segment(name)}`,
   compliance: (params?: { rule?: string }) => withParams('/compliance', params),
   newPolicy: () => '/compliance/policies/_new',
   editPolicy: (name: string) => `/compliance/policies/${segment(name)}/edit`,

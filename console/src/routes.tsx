@@ -52,6 +52,8 @@ export const router = createBrowserRouter([
           editor('/overlays/:name/edit', 'overlay'),
           page('/secrets', () => import('./pages/secrets/SecretsPage')),
           page('/secrets/:name', () => import('./pages/secrets/SecretPage')),
+          page('/tenants', () => import('./pages/tenants/TenantsPage')),
+          page('/tenants/:name', () => import('./pages/tenants/TenantPage')),
           page('/compliance', () => import('./pages/compliance/CompliancePage')),
           editor('/compliance/policies/_new', 'policy'),
           editor('/compliance/policies/:name/edit', 'policy'),

@@ -21,7 +21,7 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 23] = [
+const SECTIONS: [&str; 24] = [
     "agents",
     "flows",
     "usage",
@@ -31,6 +31,7 @@ const SECTIONS: [&str; 23] = [
     "families",
     "overlays",
     "secrets",
+    "tenants",
     "compliance",
     "leaks",
     "previews",

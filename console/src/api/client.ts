@@ -13,6 +13,7 @@ import { OverlayService } from '../gen/muster/v1/overlays_pb'
 import { ProofService, type CertificateFormat } from '../gen/muster/v1/proof_pb'
 import { RolloutService } from '../gen/muster/v1/rollouts_pb'
 import { SecretService } from '../gen/muster/v1/secrets_pb'
+import { TenantService } from '../gen/muster/v1/tenants_pb'
 import { UpgradeService } from '../gen/muster/v1/upgrades_pb'
 import { UsageService } from '../gen/muster/v1/usage_pb'
 import { session } from './session'
@@ -45,6 +46,7 @@ export const rpc = {
   ...ProofService.method,
   ...RolloutService.method,
   ...SecretService.method,
+  ...TenantService.method,
   ...UpgradeService.method,
   ...UsageService.method,
 }

@@ -4,6 +4,7 @@ import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { count } from '../model/format'
 import { buckets, done, isOpen, rolloutTitle } from '../model/rollout'
 import { rolloutStatus } from '../model/status'
+import { describeTeams } from '../model/tenant'
 import { paths } from '../paths'
 import { Badge } from '../ui/Badge'
 import { DataTable, type Column } from '../ui/DataTable'
@@ -11,7 +12,15 @@ import { Meter } from '../ui/Meter'
 import { Time } from '../ui/Time'
 
 const COLUMNS: Column<Rollout>[] = [
-  { header: 'Rollout', cell: (rollout) => <Link to={paths.rollout(rollout.id)}>{rolloutTitle(rollout)}</Link> },
+  {
+    header: 'Rollout',
+    cell: (rollout) => (
+      <>
+        <Link to={paths.rollout(rollout.id)}>{rolloutTitle(rollout)}</Link>
+        {rollout.tenants.length > 0 && <span className="muted"> for {describeTeams(rollout.tenants)}</span>}
+      </>
+    ),
+  },
   { header: 'Status', cell: ({ rolloutState }) => <Badge {...rolloutStatus(rolloutState)} /> },
   {
     header: 'Progress',

@@ -2,6 +2,7 @@ const CATEGORIES = new Map([
   ['logs', 'Collect logs'],
   ['metrics', 'Collect metrics'],
   ['filter', 'Filter'],
+  ['transform', 'Parse and transform'],
   ['backend', 'Send to a backend'],
   ['', 'Other'],
   // Last, because the debug log shows records unmasked.
@@ -16,5 +17,6 @@ export function byCategory<T extends { category: string }>(recipes: T[]) {
     .filter((group) => group.recipes.length > 0)
 }
 
-/** Whether the recipe reads, filters or exports logs, so that sample lines can pass through it. */
-export const takesLines = ({ category }: { category: string }) => ['logs', 'filter', 'backend'].includes(category)
+/** Whether the recipe reads, filters, transforms or exports logs, so that sample lines can pass through it. */
+export const takesLines = ({ category }: { category: string }) =>
+  ['logs', 'filter', 'transform', 'backend'].includes(category)

@@ -2,6 +2,7 @@ import { GapKind } from '../gen/muster/v1/coverage_pb'
 import { LeakStatus, Protection } from '../gen/muster/v1/leaks_pb'
 import { WebhookDeliveryState, type WebhookDelivery } from '../gen/muster/v1/notifications_pb'
 import { FamilyStatus, GapCause, TestOutcome } from '../gen/muster/v1/overlay_types_pb'
+import { TenantState, type Tenant } from '../gen/muster/v1/tenants_pb'
 import {
   AgentState,
   Connection,
@@ -207,6 +208,17 @@ export const windowStatus = statusOf<WindowState>(WindowState, {
   info: [WindowState.SCHEDULED],
   warn: [WindowState.ACTIVE],
 })
+
+const tenantStateStatus = statusOf<TenantState>(TenantState, {
+  ok: [TenantState.LIVE],
+  info: [TenantState.PENDING, TenantState.ROLLING_OUT],
+  warn: [TenantState.NOT_GRANTED],
+  bad: [TenantState.FAILED],
+})
+
+/** To the server a deletion is a change like any other, which is live once the steps are out. */
+export const tenantStatus = ({ state, deleted }: Tenant): Status =>
+  deleted && state === TenantState.LIVE ? { label: 'deleted', tone: 'muted' } : tenantStateStatus(state)
 
 const TRANSITION_TONES = new Map<string, Tone>([
   ['healthy', 'ok'],

@@ -54,6 +54,7 @@ export function GoTo({ onClose }: { onClose: () => void }) {
   const families = useApi(rpc.listFamilies, { pageSize: 1000 }, ONCE).data?.families ?? []
   const overlays = useApi(rpc.listOverlays, {}, ONCE).data?.overlays ?? []
   const secrets = useApi(rpc.listSecrets, {}, ONCE).data?.secrets ?? []
+  const tenants = useApi(rpc.listTenants, {}, ONCE).data?.tenants ?? []
   const rollouts = useRollouts(settled)
   const manual = useManual(text)
   const agents = useApi(rpc.listAgents, { text: settled, pageSize: 6 }, { ...ONCE, enabled: settled.length > 1 })
@@ -65,6 +66,7 @@ export function GoTo({ onClose }: { onClose: () => void }) {
     ...families.map(({ name }) => ({ label: name, to: paths.family(name), note: 'Family' })),
     ...overlays.map(({ name }) => ({ label: name, to: paths.overlay(name), note: 'Overlay' })),
     ...secrets.map(({ name }) => ({ label: name, to: paths.secret(name), note: 'Secret' })),
+    ...tenants.map(({ name }) => ({ label: name, to: paths.tenant(name), note: 'Tenant' })),
     ...rollouts.flatMap(rolloutEntries),
     ...COMMANDS,
     ...families.map(({ name }) => ({

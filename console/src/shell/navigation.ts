@@ -62,6 +62,7 @@ const MENU: { label: string; Icon: LucideIcon; pages: Tab[] }[] = [
       { label: 'Families', to: '/families' },
       { label: 'Overlays', to: '/overlays' },
       { label: 'Secrets', to: '/secrets' },
+      { label: 'Tenants', to: '/tenants' },
     ],
   },
   { label: 'Audit', Icon: ScrollText, pages: [{ label: 'Audit', to: '/audit', wholeFleet: true }] },

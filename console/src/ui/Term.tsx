@@ -10,6 +10,8 @@ const TERMS = new Map([
   ['Converged', 'The agent has applied its config, is healthy, and reports that it runs it.'],
   ['Owned', 'The agents that this family configures, connected or not.'],
   ['Overlay', 'Adds components, such as masking, to many families. Their teams cannot remove it.'],
+  ['Tenant', "The steps that one team applies to its own records on another team's collectors."],
+  ['Grant', "The namespaces and paths whose records are the team's. The owner of the family sets them."],
   ['Plan', 'The waves of a rollout, and the gate that each must pass.'],
   ['Stage', "A group of families that an overlay's rollout updates together."],
   ['Soak', "How long a wave's gate must keep passing before the next wave starts."],

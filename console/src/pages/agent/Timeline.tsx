@@ -18,7 +18,7 @@ export function Timeline({ uid }: { uid: string }) {
           <>
             {transitions.length === 0 && <Empty title="No history is retained for this agent" />}
             <ol className="timeline">
-              {transitions.map(({ atMs, kind, from, to, detail }, index) => (
+              {transitions.map(({ atMs, kind, from, to, detail, author, gained, lost }, index) => (
                 <li key={index} data-tone={transitionTone(kind)}>
                   <span className="muted">{timestamp(atMs)}</span>
                   <div>
@@ -26,7 +26,10 @@ export function Timeline({ uid }: { uid: string }) {
                     <span className="muted">
                       {to && to !== kind && `: ${to}`}
                       {from && ` (was ${from})`}
+                      {author && `, by ${printable(author)}`}
                     </span>
+                    {gained.length > 0 && <div>Gained {printable(gained.join(', '))}</div>}
+                    {lost.length > 0 && <div>Lost {printable(lost.join(', '))}</div>}
                     {detail && <code className="block muted">{printable(detail)}</code>}
                   </div>
                 </li>

@@ -23,6 +23,7 @@ const KINDS = {
   'family/': 'Families',
   'overlay/': 'Overlays',
   'secret/': 'Secrets',
+  'tenant/': 'Tenants',
   'rollout/': 'Rollouts',
   'agent/': 'Agents',
 }
@@ -32,6 +33,7 @@ const OBJECT_PAGES = new Map<string, (name: string) => string>([
   ['family', paths.family],
   ['overlay', paths.overlay],
   ['secret', paths.secret],
+  ['tenant', paths.tenant],
   ['rollout', paths.rollout],
 ])
 

@@ -97,7 +97,7 @@ export function RolePicture({ family, revision, role, before, live, pieces, prop
     )
   const actions = {
     receivers: add('Add source', ['logs', 'metrics']),
-    processors: add('Add filter', ['filter']),
+    processors: add('Add filter', ['filter', 'transform']),
     exporters: add('Add backend', ['backend']),
   }
 

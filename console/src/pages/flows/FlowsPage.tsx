@@ -31,8 +31,9 @@ import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { Tabs, useTab } from '../../ui/Tabs'
 import { FlowDiagram } from './FlowDiagram'
+import { VolumeView } from './VolumeView'
 
-const VIEWS = { map: 'Map', all: 'All flows' }
+const VIEWS = { map: 'Map', all: 'All flows', volume: 'Volume' }
 const NODES_MAX = 1000
 
 interface Props {
@@ -42,8 +43,24 @@ interface Props {
 }
 
 export default function FlowsPage() {
-  const url = useUrlState()
   const view = useTab('view', VIEWS)
+  return (
+    <Page
+      title="Flows"
+      description={
+        view === 'volume'
+          ? 'How much each team, source and destination has sent, by UTC day.'
+          : 'Where telemetry comes from and goes, in records per second.'
+      }
+      actions={<Tabs compact label="View" param="view" options={VIEWS} />}
+    >
+      {view === 'volume' ? <VolumeView /> : <LiveFlows view={view} />}
+    </Page>
+  )
+}
+
+function LiveFlows({ view }: { view: 'map' | 'all' }) {
+  const url = useUrlState()
   const scope = { selector: url.get('selector'), family: url.get('family') }
   const query = useApi(
     rpc.getFlows,
@@ -52,11 +69,7 @@ export default function FlowsPage() {
   )
   const href = (agents?: AgentFilter) => (agents ? paths.agents({ ...scope, ...agents }) : url.href({ view: 'all' }))
   return (
-    <Page
-      title="Flows"
-      description="Where telemetry comes from and goes, in records per second."
-      actions={<Tabs compact label="View" param="view" options={VIEWS} />}
-    >
+    <>
       <div className="filters" role="search">
         <SelectorFilter />
         <FamilyFilter />
@@ -76,7 +89,7 @@ export default function FlowsPage() {
           </>
         )}
       </Loaded>
-    </Page>
+    </>
   )
 }
 

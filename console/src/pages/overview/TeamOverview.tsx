@@ -16,8 +16,11 @@ const FAMILIES_SHOWN = 8
 export function TeamOverview({ teams }: { teams: string[] }) {
   const query = useApi(rpc.groupAgents, { by: 'link' }, { poll: (data) => fleetPoll(data?.total) })
   const families = useApi(rpc.groupAgents, { by: 'family', limit: FAMILIES_SHOWN }, { poll: POLL.slow })
-  if (query.data?.total === 0n && query.data.unreadable.length === 0 && !query.isFetching) {
-    return <Navigate to="/connect" replace />
+  const hasNoAgents = query.data?.total === 0n && query.data.unreadable.length === 0
+  const tenants = useApi(rpc.listTenants, {}, { poll: POLL.never, enabled: hasNoAgents })
+  if (hasNoAgents && !query.isFetching && !tenants.isPending) {
+    // A team with a grant on shared collectors has no need to connect its own.
+    return <Navigate to={tenants.data?.tenants.length ? '/tenants' : '/connect'} replace />
   }
   return (
     <Page title="Overview" description={`The agents and families of team ${teams.join(' and ')}.`}>

@@ -25,7 +25,7 @@ export function RecipeFields({ recipe, categories, onChoose, children }: Props) 
     <Loaded query={query}>
       {({ recipes }) => (
         <>
-          <Chooser
+          <RecipeChooser
             recipes={recipes.filter(({ category }) => categories?.includes(category) ?? true)}
             chosen={recipe}
             onChoose={onChoose}
@@ -50,7 +50,11 @@ export function RecipeFields({ recipe, categories, onChoose, children }: Props) 
   )
 }
 
-function Chooser({ recipes, chosen, onChoose }: { recipes: Recipe[]; chosen?: Recipe } & Pick<Props, 'onChoose'>) {
+export function RecipeChooser({
+  recipes,
+  chosen,
+  onChoose,
+}: { recipes: Recipe[]; chosen?: Recipe } & Pick<Props, 'onChoose'>) {
   return byCategory(recipes).map((group) => (
     <fieldset key={group.title} className="recipes">
       <legend>{group.title}</legend>
@@ -70,7 +74,7 @@ function Chooser({ recipes, chosen, onChoose }: { recipes: Recipe[]; chosen?: Re
   ))
 }
 
-function Question({ question }: { question: RecipeQuestion }) {
+export function Question({ question }: { question: RecipeQuestion }) {
   const { key, label, help, defaultAnswer, required, choices } = question
   const props = { label, hint: help || undefined, name: answerField(key), defaultValue: defaultAnswer, required }
   return choices.length > 0 ? <Select {...props} options={choices} /> : <TextField {...props} />

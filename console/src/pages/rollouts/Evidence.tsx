@@ -3,11 +3,12 @@ import { CollectorErrors } from '../../components/CollectorErrors'
 import type { AgentEvidence, CheckEvidence } from '../../gen/muster/v1/rollouts_pb'
 import { describeSymptom, sampleSegments } from '../../model/evidence'
 import { count, plural } from '../../model/format'
+import { Message } from '../../ui/Message'
 import { Legend } from '../../ui/Meter'
 
 /** What the collectors' own metrics show for one check of one wave. */
 export function Evidence({ evidence }: { evidence: CheckEvidence }) {
-  const { sampled, control, controlAffected, examples, errors, errorsNotCollected, accepted } = evidence
+  const { sampled, control, controlAffected, examples, errors, errorsNotCollected, accepted, tenants } = evidence
   return (
     <div className="evidence">
       <div className="row">
@@ -19,6 +20,11 @@ export function Evidence({ evidence }: { evidence: CheckEvidence }) {
             : 'No control group'}
         </small>
       </div>
+      {tenants.map(({ team, detail }, index) => (
+        <p key={index}>
+          The change of team <b>{team}</b> failed: <Message text={detail} />
+        </p>
+      ))}
       {examples.map((example) => (
         <Example key={example.uid} example={example} />
       ))}

@@ -8,6 +8,7 @@ import { count, duration, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
 import { buckets, headline, isOpen, rolloutTitle } from '../../model/rollout'
 import { deliveredKind, secretName } from '../../model/secret'
+import { describeTeams } from '../../model/tenant'
 import { describeInstalls } from '../../model/versions'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
@@ -54,6 +55,11 @@ export default function RolloutPage() {
               <Notice tone="info">
                 Part of the overlay rollout <RolloutLink id={rollout.parent} />.{' '}
                 {movesParent ? 'Pause, resume or undo it there.' : 'Your role cannot pause, resume or undo it.'}
+              </Notice>
+            )}
+            {rollout.tenants.length > 0 && (
+              <Notice tone="info">
+                Carries the <Link to="/tenants">tenant</Link> changes of {describeTeams(rollout.tenants, Infinity)}.
               </Notice>
             )}
             {!rollout.overlay && <RolloutNotices rollout={rollout} />}
