@@ -175,6 +175,57 @@ async fn an_undo_takes_a_change_off_its_canary_and_keeps_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_undo_does_not_wait_for_another_teams_change() {
+    let scene = scene(&["orders", "pay"], json!({})).await;
+    drop_text(&scene.cli, "orders", "noise");
+    until_state(&scene.cli, "orders", "LIVE").await;
+    edit(
+        &scene,
+        &family(&["orders", "pay"], "second", json!({"plan": "held"})),
+    );
+    drop_text(&scene.cli, "pay", "chatter");
+    until_held(&scene.fleet, "chatter", 1).await;
+
+    scene.cli.ok(&words("rollout undo tenant/orders --yes"));
+
+    until_held(&scene.fleet, "noise", 2).await;
+    until_state(&scene.cli, "pay", "ROLLING_OUT").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_is_live_only_where_a_collector_has_taken_it() {
+    let scene = scene(&["orders"], json!({})).await;
+    let pin = |name: &str, agents: &str| {
+        scene.cli.ok(&words(&format!(
+            "pin set {name} --family shared {agents} --for 1h --reason test"
+        )))
+    };
+
+    pin("all", "-l role=agent");
+    drop_text(&scene.cli, "orders", "noise");
+    let failed = until_state(&scene.cli, "orders", "FAILED").await;
+    assert!(
+        failed["summary"].as_str().unwrap().contains("pinned"),
+        "{failed}"
+    );
+
+    scene.cli.ok(&words("pin remove all"));
+    pin("one", &format!("--agent {}", scene.fleet.agent(0).uid()));
+    scene
+        .cli
+        .ok(&words("rollout start tenant/orders --yes --wait"));
+    let live = until_state(&scene.cli, "orders", "LIVE").await;
+    assert!(
+        live["summary"]
+            .as_str()
+            .unwrap()
+            .contains("except on 1 agent"),
+        "{live}"
+    );
+    assert_eq!(holders(&scene.fleet, "noise"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_platforms_changes_and_returns_keep_what_teams_have_live() {
     let scene = scene(&["orders"], json!({})).await;
     edit(&scene, &family(&["orders"], "second", json!({})));
@@ -237,6 +288,19 @@ async fn a_team_changes_and_sees_only_its_own_tenant() {
     pay.ok(&words("add drop-text --set text=confidential --yes"));
     until_held(&fleet, "confidential", 2).await;
     orders.ok(&words("add parse-json --yes"));
+
+    let key = server.write("key", &uuid::Uuid::new_v4().to_string());
+    orders.ok(&words(&format!(
+        "secrets set own --for logs.example --from-file {}",
+        key.display()
+    )));
+    orders.ok(&words(
+        "add otlp-backend --set endpoint=https://logs.example --set secret=own --yes",
+    ));
+    assert_eq!(
+        orders.json(&words("secrets get own"))["versions"][0]["connected"],
+        2
+    );
 
     let theirs = "{apiVersion: muster/v1, kind: Tenant, metadata: {name: pay}, spec: {family: shared, steps: []}}";
     let theirs = format!("apply -f {}", server.write("theirs.yaml", theirs).display());

@@ -141,13 +141,18 @@ impl Api {
             .families
             .keys()
             .filter(|it| teams::owns_family(documents, own, it));
+        // A team's tenants use its secret on the platform's agents. It learns their number, but not their names.
+        let is_own = own.is_some_and(|it| it.contains(&secret.owner)) && !secret.shared;
         let query = CountHolders {
             secret: qualified(name),
             wanted: secret.target,
-            families: own.map(|_| families.cloned().collect()),
+            families: own.filter(|_| !is_own).map(|_| families.cloned().collect()),
         };
 
-        let holders = query.read(&self.node);
+        let mut holders = query.read(&self.node);
+        holders
+            .behind
+            .retain(|it| teams::owns_family(documents, own, &it.family));
         Ok(api::SecretDetail {
             versions: versions(documents, &secret, &holders),
             behind_total: holders.behind_total,

@@ -9,6 +9,7 @@ mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use otelconfig::add::tenant::{NO_TEAM, team_of};
 use otelconfig::family::ConfigMap;
 use otelconfig::judge::leak_test::Signal;
 use otelconfig::read::merge;
@@ -63,6 +64,31 @@ pub(crate) enum Entry<'a> {
     Converter(&'a str),
 }
 
+/// If there are too many, it leaves out the tenants that only drop records. They export nothing that the route for
+/// records of no team would not.
+fn tested_pipelines(config: Config<'_>) -> Vec<model::Pipeline<'_>> {
+    let mut all = Vec::from_iter(config.pipelines());
+    if all.len() <= PIPELINES_MAX {
+        return all;
+    }
+
+    let only_drops = |id: &str| matches!(type_of(id), "filter" | "probabilistic_sampler" | "batch");
+    let adds = |it: &&model::Pipeline<'_>| {
+        it.ends(Kind::Receiver).next().is_some()
+            || !it.stage(Kind::Processor).visible().all(only_drops)
+    };
+    let adding = BTreeSet::from_iter(
+        all.iter()
+            .filter(adds)
+            .map(|it| (team_of(it.id), it.signal())),
+    );
+    all.retain(|it| {
+        let team = team_of(it.id);
+        team.is_none_or(|it| it == NO_TEAM) || adding.contains(&(team, it.signal()))
+    });
+    all
+}
+
 impl Rig {
     /// # Errors
     ///
@@ -75,7 +101,8 @@ impl Rig {
         if !config.shows_pipelines() {
             return Err("The config has no pipelines of its own".to_owned());
         }
-        if config.pipelines().count() > PIPELINES_MAX {
+        let pipelines = tested_pipelines(config);
+        if pipelines.len() > PIPELINES_MAX {
             return Err(format!(
                 "The config has more than {PIPELINES_MAX} pipelines"
             ));
@@ -84,7 +111,7 @@ impl Rig {
             return Err("The config's connectors are given by a reference".to_owned());
         }
         let mut rig = Rig::default();
-        for pipeline in config.pipelines() {
+        for pipeline in pipelines {
             rig.add_pipeline(config, pipeline)?;
         }
         if !(0..rig.pipelines.len()).any(|at| rig.exporters(at).next().is_some()) {

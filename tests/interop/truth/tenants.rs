@@ -71,7 +71,10 @@ impl Shared {
     }
 
     fn grant(&mut self, teams: &[&str]) {
-        let grants = teams.iter().map(|it| (*it, json!({"namespaces": [it]})));
+        // Some limits of a config are reached only with many teams.
+        let idle = (0..100).map(|it| format!("idle{it}"));
+        let all = teams.iter().map(|it| (*it).to_owned()).chain(idle);
+        let grants = all.map(|it| (it.clone(), json!({"namespaces": [it]})));
         self.company.family["spec"]["roles"][0]["tenants"] =
             json!({"plan": "canary", "every": "1s", "grants": Value::from_iter(grants)});
         self.company.roll_out().completed();

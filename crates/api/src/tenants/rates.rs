@@ -10,7 +10,11 @@ use otelconfig::add::tenant::team_of;
 use otelconfig::read::model;
 use partition::Partition;
 use partition::client::Query;
+use partition::control::Documents;
+use partition::control::tenants::version_of;
 use partition::ledger::now_ms;
+use primitives::wording::plural;
+use proto::store::Link;
 use proto::{api, store};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +33,9 @@ struct Rates {
     signals: [[f64; 4]; 3],
     /// By ID: incoming, outgoing, failed, and the agents on which it is stalled.
     components: BTreeMap<String, [f64; 4]>,
+    /// The number of agents by their revision of the family, and their role.
+    #[serde(default)]
+    revisions: Vec<(u64, String, u64)>,
 }
 
 fn add(sums: &mut [f64; 4], values: [f64; 4]) {
@@ -41,10 +48,24 @@ impl Query for TenantRates {
     type Reply = Rates;
 
     fn run(&self, partition: &Partition) -> Rates {
-        let mut uids = Vec::new();
-        self.scope.visit(partition, |row| uids.push(row.uid));
+        let (mut uids, mut revisions) = (Vec::new(), BTreeMap::new());
+        self.scope.visit(partition, |row| {
+            uids.push(row.uid);
+            if let Some(it) = row
+                .delivery
+                .as_ref()
+                .filter(|_| row.link == Link::Connected)
+            {
+                *revisions.entry((it.revision, it.role.clone())).or_default() += 1;
+            }
+        });
 
         let (mut all, now_ms, usages) = (Rates::default(), now_ms(), partition.usages());
+        let counted = revisions.into_iter();
+        all.revisions = Vec::from_iter(
+            counted.map(|((number, role), agents)| (number, role.to_string(), agents)),
+        );
+
         let is_own = |id: &str| team_of(id) == Some(&self.team);
         for series in uids
             .into_iter()
@@ -99,6 +120,36 @@ impl Query for TenantRates {
     }
 }
 
+/// The agents of a role with tenants that have another version of this one than `live`.
+fn behind(
+    documents: &Documents,
+    tenant: &store::Tenant,
+    live: Option<&store::TenantVersion>,
+    revisions: &[(u64, String, u64)],
+) -> u64 {
+    let stable = documents.stable_revision(&tenant.family);
+    let grants = |name: &str| {
+        let mut roles = stable
+            .iter()
+            .flat_map(|it| &it.roles)
+            .filter(|it| it.name == name);
+        roles.any(|it| {
+            it.tenants
+                .as_ref()
+                .is_some_and(|it| it.grants.contains_key(&tenant.team))
+        })
+    };
+    let differs = |number| {
+        let revision = documents.numbered(&tenant.family, number);
+        revision.is_some_and(|it| version_of(it, &tenant.team) != live)
+    };
+
+    let others = revisions
+        .iter()
+        .filter(|(number, role, _)| grants(role) && differs(*number));
+    others.map(|it| it.2).sum()
+}
+
 impl Api {
     /// Blocks while it reads the partitions.
     pub(super) fn add_tenant_rates(
@@ -117,6 +168,7 @@ impl Api {
             team: tenant.team.clone(),
         }) {
             all.agents += part.agents;
+            all.revisions.extend(part.revisions);
             all.signals
                 .iter_mut()
                 .zip(part.signals)
@@ -127,6 +179,18 @@ impl Api {
         }
 
         detail.agents = all.agents;
+        let behind = behind(&self.node.control.read(), tenant, live, &all.revisions);
+        let settled = detail
+            .tenant
+            .as_mut()
+            .filter(|it| it.state() == api::TenantState::Live);
+        if let Some(shown) = settled.filter(|_| behind > 0) {
+            shown.summary += &format!(
+                ", except on {} that the platform has pinned or not updated",
+                plural(behind, "agent")
+            );
+        }
+
         let active = Signal::ALL
             .into_iter()
             .zip(all.signals)

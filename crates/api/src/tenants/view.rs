@@ -77,6 +77,13 @@ pub(super) fn summary(documents: &Documents, tenant: &store::Tenant) -> api::Ten
 
     let mut leaves_ms = 0;
     let (state, mut summary) = match documents.tenant_status(tenant) {
+        Status::NotGranted if documents.stable_revision(&tenant.family).is_none() => (
+            TenantState::NotGranted,
+            format!(
+                "Family {} is not active. Its collectors keep the steps that they had",
+                tenant.family
+            ),
+        ),
         Status::NotGranted => (
             TenantState::NotGranted,
             format!(

@@ -23,6 +23,10 @@ use crate::revisions::tenants::next_departure;
 
 const ACTOR: &str = "controller";
 
+/// The cause with which a train is aborted if it [`would_be_untested`].
+pub(super) const NO_COLLECTOR: &str =
+    "no collector can try it, because the shared role has none, or all are pinned or in conflict";
+
 /// Takes one step for each family that has tenants. A step that conflicts is decided again in the next pass.
 pub(super) async fn reconcile(cx: &Context) {
     let families = {
@@ -86,7 +90,30 @@ fn aboard<'d>(documents: &'d Documents, family: &str, id: Option<&str>) -> Vec<&
     documents.tenants.values().filter(is_aboard).collect()
 }
 
-/// Rolls a train back if a gate has halted it, or if a team has undone the change that it carries.
+/// Whether a train would make a change live that no gate has seen. `member_roles` has each member's index of its role.
+///
+/// An undo needs no test.
+pub(super) fn would_be_untested(
+    documents: &Documents,
+    train: &store::Rollout,
+    revision: &store::Revision,
+    mut member_roles: impl Iterator<Item = u32>,
+) -> bool {
+    let has_tenants = |at: u32| {
+        revision
+            .roles
+            .get(at as usize)
+            .is_some_and(|it| it.tenants.is_some())
+    };
+    let mut tenants = aboard(documents, &train.family, Some(&train.id)).into_iter();
+    tenants.any(|it| !is_undo(&it.value)) && !member_roles.any(has_tenants)
+}
+
+fn is_undo(tenant: &Tenant) -> bool {
+    tenant.request.as_ref().is_some_and(|it| it.is_undo)
+}
+
+/// Rolls a train back if a gate has halted it, or if an undo would have to wait for it.
 async fn turn_back(
     cx: &Context,
     documents: &Documents,
@@ -103,10 +130,11 @@ async fn turn_back(
     );
     let teams = BTreeSet::from_iter(teams);
     let is_withdrawn = |it: &&Tenant| {
-        it.family == train.family
-            && teams.contains(&it.team)
-            && it.request.as_ref().is_some_and(|it| it.is_undo)
-            && requested(it) != target.and_then(|target| version_of(target, &it.team))
+        let is_overtaken = || match teams.contains(&it.team) {
+            true => requested(it) != target.and_then(|target| version_of(target, &it.team)),
+            false => documents.tenant_status(it) == Status::Pending,
+        };
+        it.family == train.family && is_undo(it) && is_overtaken()
     };
 
     let reason = match documents
@@ -150,12 +178,20 @@ fn settle(cx: &Context, documents: &Documents, family: &str) -> Option<Entry> {
 
     let mut change = entry(vec![], vec![]);
     let Some(train) = failed else {
-        // The platform has replaced it, so they wait for the next one.
-        tenants.into_iter().for_each(|it| {
-            update(&mut change, it, |it| {
-                (it.rollout, it.is_retry) = (String::new(), false)
-            })
-        });
+        // Unless it had no collector, the platform has replaced it, so they wait for the next one.
+        let is_untested = train.is_some_and(|it| it.cause.contains(NO_COLLECTOR));
+        for tenant in tenants {
+            match is_untested && !is_undo(&tenant.value) {
+                true => fail(
+                    &mut change,
+                    tenant,
+                    &format!("{NO_COLLECTOR}: ask the platform team, and then start it again"),
+                ),
+                false => update(&mut change, tenant, |it| {
+                    (it.rollout, it.is_retry) = (String::new(), false)
+                }),
+            }
+        }
         return Some(change);
     };
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use otelconfig::add::telemetry::why_silent;
+use otelconfig::add::tenant::folded;
 use otelconfig::add::variables::Mask;
 use otelconfig::judge::restart::{self, Risk, RiskKind};
 use otelconfig::value::Value;
@@ -72,6 +73,8 @@ impl RestartRisks {
             }
         };
 
+        // The platform cannot edit a tenant's components, and each team sees the losses of its own.
+        let (before, after) = (&*folded(before), &*folded(after));
         for risk in restart::risks(before, after) {
             if risk.kind.is_advice() || is_measured(&risk, delivered, before) {
                 self.advice.insert(entry(risk, false));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools;
+use otelconfig::add::tenant::team_of;
 use otelconfig::judge::leak_test::Signal;
 use otelconfig::read::model::{Config, Kind, Output, type_of};
 use otelconfig::value::{Map, Value};
@@ -53,6 +54,15 @@ impl Rig {
         let mut settings = keys
             .all(|it| ROUTING_SETTINGS.contains(&&**it))
             .then(|| references::remove(written, &mut false))?;
+
+        // The rig of a config with many tenants lacks some of their pipelines.
+        let routes = written.list_at(&["table"]).iter();
+        let mut names = routes
+            .flat_map(|it| it.list_at(&["pipelines"]))
+            .filter_map(Value::as_str);
+        if names.any(|id| team_of(id).is_some() && self.pipelines.iter().all(|it| it.id != id)) {
+            return None;
+        }
 
         let rename = |list: Option<&mut Value>| {
             let Some(Value::List(names)) = list else {

@@ -134,3 +134,32 @@ service: {pipelines: {logs: {receivers: [otlp], processors: [attributes, redacti
         ]
     );
 }
+
+#[test]
+fn of_many_tenants_only_those_that_change_records_are_run() {
+    let tenant = |team: &str, processor: &str| {
+        format!(
+            "logs/muster.tenant.{team}: {{receivers: [routing], processors: [{processor}], exporters: [otlp]}}"
+        )
+    };
+    let idle = (0..300).map(|it| tenant(&format!("t{it}"), "filter"));
+    let tenants = Vec::from_iter(idle.chain([tenant("_", "filter"), tenant("shop", "attributes")]))
+        .join(", ");
+    let yaml = format!(
+        "{{connectors: {{routing: {{}}}}, processors: {{filter: {{}}, attributes: {{}}}}, \
+         service: {{pipelines: {{logs: {{receivers: [otlp], exporters: [routing]}}, {tenants}}}}}}}"
+    );
+
+    let files = ConfigMap::from([(String::new(), otelconfig::family::ConfigFile::yaml(yaml))]);
+    let ids = Vec::from_iter(
+        Rig::of(&files)
+            .unwrap()
+            .pipelines
+            .into_iter()
+            .map(|it| it.id),
+    );
+    assert_eq!(
+        ids,
+        ["logs", "logs/muster.tenant._", "logs/muster.tenant.shop"]
+    );
+}

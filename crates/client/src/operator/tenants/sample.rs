@@ -56,7 +56,7 @@ pub async fn stand_in(
     let family = format!("{}-sample", tenant.team);
     let role = map([
         ("name", ROLE.into()),
-        ("selector", format!("team = {}", tenant.team).into()),
+        ("selector", format!("label:team = {}", tenant.team).into()),
         ("config", body.as_str().into()),
     ]);
     let manifest = map([

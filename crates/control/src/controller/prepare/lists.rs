@@ -14,6 +14,7 @@ use proto::store::{self, Member};
 use proto::uid::Uid;
 
 use crate::context::Context;
+use crate::controller::trains;
 use crate::documents::lookup;
 use crate::preview::{self, Assignment};
 use crate::revisions::beside;
@@ -70,6 +71,10 @@ pub(super) fn build(
         (!stored.back).then(|| lacking().or_else(|| emptied(cx, stored, revision, &candidates)));
     if let Some(why) = unfit.flatten() {
         return Err(Error::Unfit(why));
+    }
+    let roles = candidates.iter().flatten().filter_map(|it| it.role);
+    if trains::would_be_untested(&cx.control.read(), stored, revision, roles) {
+        return Err(Error::Unfit(trains::NO_COLLECTOR.to_owned()));
     }
     // The superseded rollout may have ended while this one waited for its approvals.
     let replaced = cx.control.read().rollouts.get(&stored.supersedes).cloned();
