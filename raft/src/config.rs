@@ -76,8 +76,7 @@ pub struct GroupConfig {
     pub bootstrap: Bootstrap,
     /// How other nodes are reached. Default: not at all.
     pub peers: Arc<dyn Peers>,
-    /// Time between heartbeats. Default 500 ms. It is also how long the core waits for the answer to one, so a round trip
-    /// has to be shorter: over a slower link no lead is confirmed, and nothing is read.
+    /// Time between heartbeats. Default 500 ms.
     pub heartbeat: Duration,
     /// Shortest election timeout. Default 1250 ms; nobody is voted for before the lease is over, too.
     pub election_min: Duration,

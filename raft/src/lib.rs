@@ -14,7 +14,8 @@
 //! # Invariants
 //!
 //! - A failed write of a snapshot stops the process too, since the alternative is a dead replica in a live process.
-//! - An erased replica keeps its vote and last log position, so it never elects a member that missed a move.
+//! - An erased replica keeps its vote and last log position, so it never elects a member that missed a move. While it is
+//!   refilled it passes through past memberships, so it stands for no election until its log has reached that position.
 //! - Membership changes one node at a time, from a committed configuration, on a confirmed leader. Leadership transfers
 //!   only to an up-to-date voter.
 //!
@@ -34,8 +35,6 @@
 //!
 //! Snapshots are verified before installation. An interrupted transfer over 1 GiB resumes within ten minutes unless the
 //! receiver restarted; smaller ones start again.
-//!
-//! openraft uses the heartbeat interval as the heartbeat's timeout, so it also caps the round-trip time.
 
 mod acknowledged;
 mod batch;
@@ -64,9 +63,7 @@ pub use error::{
     ChangeError, Fatal, OpenError, ProposeError, ReadError, ReceiveError, SnapshotError,
     StartError, TransferError,
 };
-pub use group::{
-    Digest, Group, GroupCounts, GroupStatus, Leadership, Progress, Role, quorum_silence,
-};
+pub use group::{Digest, Group, GroupCounts, GroupStatus, Leadership, Progress, Role};
 pub use machine::StateMachine;
 pub use peers::{Incoming, NoPeers, PeerError, Peers, SnapshotFile};
 pub use raft_ids::{GroupId, NodeId, StoreId};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft::*;
 
-use crate::common::cluster::{Cluster, ids};
+use crate::common::cluster::{Cluster, ids, quick};
 use crate::common::*;
 
 const GROUP: GroupId = GroupId(1);
@@ -69,4 +69,52 @@ async fn an_erased_replica_does_not_elect_a_voter_that_missed_the_move() {
     let accepted = cluster.group(3).propose(entry("split", 1)).await;
     assert!(accepted.is_err(), "a second leader: {accepted:?}");
     assert!(!cluster.has(2, "before"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_sole_voter_does_not_elect_itself_while_it_is_refilled() {
+    let mut cluster = Cluster::default();
+    cluster.is_stepwise = true;
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    cluster.run(1, store, dir, Bootstrap::Alone).await;
+    cluster.propose([1], entry("small", 1)).await;
+    cluster
+        .propose([1], entry("large", "x".repeat(9_000)))
+        .await;
+
+    cluster.join(2).await;
+    let add = async |id, group: &Group<Kv>| group.add_learner(NodeId(id)).await;
+    cluster.change([1], async |it| add(2, it).await).await;
+    cluster.caught_up(1, 2).await;
+    let only_two = async |group: &Group<Kv>| group.change_voters(&ids([2]), true).await;
+    cluster.change([1], only_two).await;
+    let remove = async |group: &Group<Kv>| group.remove_learner(NodeId(1)).await;
+    cluster.change([2], remove).await;
+    erase_and_restart(&mut cluster, 1).await;
+
+    // The refill stalls where node 1 was the only voter.
+    cluster.wires.narrow(1, 4_000);
+    cluster.change([2], async |it| add(1, it).await).await;
+    let is_sole_voter = || cluster.group(1).status().voters == [NodeId(1)];
+    eventually("the first membership", is_sole_voter).await;
+    cluster.wires.cut(1);
+    tokio::time::sleep(4 * quick().election_max).await;
+    let accepted = cluster.group(1).propose(entry("split", 1)).await;
+    assert!(accepted.is_err(), "a second leader: {accepted:?}");
+
+    let dir = cluster.kill(1).await;
+    let store = reopen(dir.path(), StoreConfig::default()).await.unwrap();
+    cluster.run(1, store, dir, Bootstrap::Join).await;
+    let accepted = cluster.group(1).propose(entry("split", 1)).await;
+    assert!(accepted.is_err(), "after a restart: {accepted:?}");
+
+    // Once it is refilled, it can be elected like any voter.
+    cluster.wires.narrow(1, usize::MAX);
+    cluster.wires.heal(1);
+    cluster.caught_up(2, 1).await;
+    let only_one = async |group: &Group<Kv>| group.change_voters(&ids([1]), false).await;
+    cluster.change([2], only_one).await;
+    cluster.propose([1], entry("back", 1)).await;
+    assert!(cluster.has(1, "large") && !cluster.has(1, "split"));
 }

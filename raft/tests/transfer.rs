@@ -16,7 +16,11 @@ async fn leadership_goes_round_under_load_and_nothing_is_lost_or_done_twice() {
         match cluster.group(old).transfer_leader(to).await {
             Ok(new) => assert_ne!(new, NodeId(old)),
             // An election on a busy machine was quicker than this test.
-            Err(TransferError::NotLeader { .. } | TransferError::Silent(_)) => {}
+            Err(
+                TransferError::NotLeader { .. }
+                | TransferError::Silent(_)
+                | TransferError::Behind { .. },
+            ) => {}
             Err(error) => panic!("{error}"),
         }
     }
@@ -83,15 +87,40 @@ async fn leadership_is_not_sent_where_it_would_be_lost() {
         matches!(silent, Err(TransferError::Silent(NodeId(id))) if id == behind),
         "{silent:?}"
     );
-    let entries = (0..2000).map(|n| entry(n, n)).collect();
-    assert!(group.propose_many(entries).await.iter().all(Result::is_ok));
-    let late = group.transfer_leader(NodeId(behind)).await;
-    assert!(
-        matches!(late, Err(TransferError::Behind { node: NodeId(id), entries }) if id == behind && entries >= 2000),
-        "{late:?}"
-    );
     // A refusal costs nothing: it still takes proposals.
     group.propose(entry("still", 1)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leadership_is_not_sent_to_a_voter_that_lacks_one_large_entry() {
+    let cluster = Cluster::of(1..=3).await;
+    cluster.propose(1..=3, entry("before", 1)).await;
+    let leads = cluster.leader(1..=3).await;
+    let (group, slow) = (cluster.group(leads), leads % 3 + 1);
+    cluster.caught_up(leads, slow).await;
+    cluster.wires.narrow(slow, 4_000);
+    let large = entry("large", "x".repeat(9_000));
+    group.propose(large).await.unwrap();
+
+    let refused = group.transfer_leader(NodeId(slow)).await;
+    assert!(
+        matches!(refused, Err(TransferError::Behind { entries: 1, .. })),
+        "{refused:?}"
+    );
+    group.propose(entry("still", 1)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_reads_and_writes_over_a_link_that_is_slower_than_its_heartbeat() {
+    let cluster = Cluster::of(1..=3).await;
+    cluster.propose(1..=3, entry("before", 1)).await;
+    let group = cluster.group(cluster.leader(1..=3).await);
+
+    cluster.wires.delay(2 * quick().heartbeat);
+    for round in 0..10 {
+        group.propose(entry("slow", round)).await.unwrap();
+        group.linearize().await.unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,6 +130,7 @@ async fn a_handover_to_a_voter_that_dies_ends_with_a_new_election() {
     let (dies, other) = (old % 3 + 1, (old + 1) % 3 + 1);
     cluster.propose(1..=3, entry("before", 1)).await;
     cluster.caught_up(old, other).await;
+    cluster.caught_up(old, dies).await;
     // It was heard of a moment ago, so the attempt is made.
     cluster.wires.cut(dies);
     let term = cluster.group(old).status().leadership.term;

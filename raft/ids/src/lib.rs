@@ -12,6 +12,22 @@ pub struct GroupId(pub u32);
 #[display("n{_0}")]
 pub struct NodeId(pub u64);
 
+impl NodeId {
+    /// A node that loses its disk comes back with an ID that is higher by a multiple of this, and keeps its certificate.
+    const STRIDE: u64 = 100;
+
+    /// The IDs that this node can get with a new disk, in order.
+    pub fn successors(self) -> impl Iterator<Item = NodeId> {
+        let next = |id: &NodeId| id.0.checked_add(Self::STRIDE).map(NodeId);
+        std::iter::successors(next(&self), next)
+    }
+
+    /// Whether this is `first` or one of its [successors](NodeId::successors).
+    pub fn descends_from(self, first: NodeId) -> bool {
+        self >= first && (self.0 - first.0).is_multiple_of(Self::STRIDE)
+    }
+}
+
 /// A data directory. The ID is random, and is stored with the data.
 ///
 /// A node whose store ID has changed has lost its votes, and must rejoin under a new node ID.

@@ -37,13 +37,16 @@ pub struct Progress {
     pub heard: Option<Duration>,
 }
 
-/// How long ago a majority of the voters was heard. None: it was not, since this node leads.
-pub fn quorum_silence(members: &[Progress]) -> Option<Duration> {
-    let voters = members.iter().filter(|member| member.voter);
-    let mut heard: Vec<_> = voters.map(|v| v.heard.unwrap_or(Duration::MAX)).collect();
-    heard.sort();
-    let silent = heard.get(heard.len() / 2).copied();
-    silent.filter(|silent| *silent < Duration::MAX)
+/// How long ago a majority of each half of the configuration was heard. `None` if one was not, since this node leads.
+fn quorum_silence(halves: &[BTreeSet<u64>], members: &[Progress]) -> Option<Duration> {
+    let of_half = |half: &BTreeSet<u64>| {
+        let voters = members.iter().filter(|it| half.contains(&it.node.0));
+        let mut heard: Vec<_> = voters.map(|it| it.heard.unwrap_or(Duration::MAX)).collect();
+        heard.sort();
+        heard.get(half.len() / 2).copied().unwrap_or(Duration::MAX)
+    };
+    let silence = halves.iter().map(of_half).max();
+    silence.filter(|it| *it < Duration::MAX)
 }
 
 impl<M: StateMachine> Group<M> {
@@ -153,6 +156,12 @@ impl<M: StateMachine> Group<M> {
             }
         });
         Some(progress.collect())
+    }
+
+    /// On the leader, how long ago a quorum last responded. `None` if none has since it was elected.
+    pub fn quorum_silence(&self) -> Option<Duration> {
+        let members = current(&self.shared.raft).membership_config;
+        quorum_silence(members.membership().get_joint_config(), &self.progress()?)
     }
 
     /// Waits for the changes before this one that this node makes.
@@ -279,9 +288,18 @@ mod tests {
             member(3, true, None),
             member(4, false, Some(9_000)),
         ];
-        assert_eq!(quorum_silence(&silent), ms(40));
-        assert_eq!(quorum_silence(&silent[..1]), ms(0), "a lone voter is one");
-        let cut_off = [silent[0].clone(), silent[2].clone(), member(5, true, None)];
-        assert_eq!(quorum_silence(&cut_off), None);
+        assert_eq!(quorum_silence(&[[1, 2, 3].into()], &silent), ms(40));
+        assert_eq!(quorum_silence(&[[1].into()], &silent), ms(0));
+        assert_eq!(quorum_silence(&[[1, 3].into()], &silent), None);
+    }
+
+    #[test]
+    fn a_joint_configuration_needs_a_majority_of_each_half() {
+        let heard = [Some(0), Some(40), Some(9_000), Some(9_000), Some(70)];
+        let members = Vec::from_iter((1..).zip(heard).map(|(id, ms)| member(id, true, ms)));
+        let silence = |new: [u64; 3]| quorum_silence(&[[1, 2, 3].into(), new.into()], &members);
+
+        assert_eq!(silence([1, 2, 4]), Some(Duration::from_millis(40)));
+        assert_eq!(silence([3, 4, 5]), Some(Duration::from_secs(9)));
     }
 }

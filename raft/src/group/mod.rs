@@ -28,7 +28,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub use counts::GroupCounts;
 pub(crate) use counts::{Counters, UnderWay};
 pub use digest::Digest;
-pub use members::{Progress, quorum_silence};
+pub use members::Progress;
 pub use status::{GroupStatus, Leadership, Role};
 
 use crate::log::Log;
@@ -65,8 +65,6 @@ struct Running<M: StateMachine> {
     read_timeout: Duration,
     snapshot_timeout: Duration,
     change_timeout: Duration,
-    /// Entries that a voter may lack and still be handed leadership.
-    transfer_behind_max: u64,
     /// Time without an answer after which a node counts as away.
     silence: Duration,
     /// Where replicas are compared.

@@ -18,7 +18,7 @@ use crate::log::{self, Log, LogStore};
 use crate::network::Network;
 use crate::snapshot::Shelf;
 use crate::store::{self, Shared};
-use crate::types::TypeConfig;
+use crate::types::{LogId, TypeConfig};
 use crate::worker::{self, Milestone, Worker};
 use crate::{Bootstrap, Fatal, GroupConfig, GroupId, NodeId, StartError, StateMachine};
 
@@ -53,6 +53,11 @@ async fn run<M: StateMachine>(
     let (parts, worker) =
         opened.map_err(|error| failed(Fatal::because("open the group", error)))??;
     let pristine = parts.log.is_pristine() && parts.erased_at.is_none();
+    let is_refilling = parts.log.last() < parts.erased_at;
+    let settings = Config {
+        enable_elect: !is_refilling,
+        ..settings
+    };
     let (shelf, generation) = (worker.shelf(), worker.generation());
 
     let counters = Arc::new(Counters::default());
@@ -86,11 +91,15 @@ async fn run<M: StateMachine>(
         shelf.clone(),
         Arc::clone(&store.snapshot_turn),
     );
-    let tasks = vec![
+    let mut tasks = vec![
         spawn("raft-proposals", gather::run(raft.clone(), gathered)),
         spawn("raft-leadership", follow(raft.clone(), said)),
         spawn("raft-snapshots", snapshots),
     ];
+    if is_refilling {
+        let refill = elect_once_refilled(raft.clone(), Arc::clone(&parts.log), parts.erased_at);
+        tasks.push(spawn("raft-refill", refill));
+    }
     let running = Running {
         raft,
         store,
@@ -100,8 +109,6 @@ async fn run<M: StateMachine>(
         read_timeout: config.read_timeout,
         snapshot_timeout: config.snapshot_timeout,
         change_timeout: config.change_timeout,
-        // What fits into one message arrives before the voter is asked to stand.
-        transfer_behind_max: config.replicate_entries_max,
         silence: config.election_min,
         milestone: parts.milestone,
         changes: tokio::sync::Mutex::new(()),
@@ -117,7 +124,7 @@ async fn run<M: StateMachine>(
     let started = Group {
         shared: Arc::new(running),
     };
-    if let Err(error) = started.become_member(pristine, &config).await {
+    if !is_refilling && let Err(error) = started.become_member(pristine, &config).await {
         started.shutdown().await;
         return Err(error);
     }
@@ -257,6 +264,21 @@ async fn follow<M: StateMachine>(
             return;
         }
     }
+}
+
+/// A replica that is refilled adopts each past membership in turn, and one of them may name it as the only voter.
+async fn elect_once_refilled<M: StateMachine>(
+    raft: Raft<TypeConfig, Worker<M>>,
+    log: Arc<Log>,
+    erased_at: Option<LogId>,
+) {
+    let mut metrics = raft.metrics();
+    while log.last() < erased_at {
+        if WatchReceiver::changed(&mut metrics).await.is_err() {
+            return;
+        }
+    }
+    raft.runtime_config().elect(true);
 }
 
 /// Time between two looks at how far the last snapshot is behind.

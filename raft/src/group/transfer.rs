@@ -27,6 +27,7 @@ impl<M: StateMachine> Group<M> {
         if to == *node {
             return Ok(to);
         }
+        self.keeps_up(to).await?;
         let term = self.status().leadership.term;
         let told = raft.trigger().transfer_leader(to.0).await;
         told.map_err(|error| TransferError::Fatal(stopped(&error)))?;
@@ -52,7 +53,9 @@ impl<M: StateMachine> Group<M> {
         let fit = progress
             .iter()
             .filter(|one| voters.contains(&one.node) && self.is_heard(one));
-        if let Some(next) = fit.min_by_key(|one| one.behind) {
+        if let Some(next) = fit.min_by_key(|one| one.behind)
+            && self.keeps_up(next.node).await.is_ok()
+        {
             // The error is that the core has stopped, and leads nobody.
             let _ = self
                 .shared
@@ -60,6 +63,26 @@ impl<M: StateMachine> Group<M> {
                 .trigger()
                 .transfer_leader(next.node.0)
                 .await;
+        }
+    }
+
+    /// The core gives its target one election timeout to catch up. Entries differ in size and links in speed, so the lag is
+    /// measured in time: the target must get the present log within half of that.
+    async fn keeps_up(&self, to: NodeId) -> Result<(), TransferError> {
+        let end = self.status().last_log;
+        let progress = || self.progress()?.into_iter().find(|it| it.node == to);
+        let wait = self.shared.raft.wait(Some(self.shared.silence / 2));
+        let has_log = |metrics: &openraft::RaftMetrics<TypeConfig>| {
+            let matched = metrics.replication.as_ref().and_then(|it| *it.get(&to.0)?);
+            matched.map(|it| it.index) >= end
+        };
+
+        match wait.metrics(has_log, "the target has the log").await {
+            Ok(_) => Ok(()),
+            Err(_) => Err(TransferError::Behind {
+                node: to,
+                entries: progress().map_or(0, |it| it.behind),
+            }),
         }
     }
 
@@ -79,12 +102,6 @@ impl<M: StateMachine> Group<M> {
         };
         let voter = progress.iter().find(|one| one.node == to && one.voter);
         let voter = voter.ok_or(TransferError::NotVoter(to))?;
-        if voter.behind > self.shared.transfer_behind_max {
-            return Err(TransferError::Behind {
-                node: to,
-                entries: voter.behind,
-            });
-        }
         match self.is_heard(voter) {
             true => Ok(()),
             false => Err(TransferError::Silent(to)),

@@ -102,6 +102,10 @@ impl Log {
         tail.last.is_none() && tail.vote.is_none()
     }
 
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.lock().last
+    }
+
     /// All appends up to `sequence` are in the database, not yet synced.
     pub(crate) fn written(&self, sequence: u64) {
         let mut tail = self.lock();

@@ -104,16 +104,21 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let first = super::next_index(&last);
-        let mut tail = self.0.lock();
-        if super::next_index(&tail.last) <= first {
-            return Ok(());
+        {
+            let mut tail = self.0.lock();
+            if super::next_index(&tail.last) <= first {
+                return Ok(());
+            }
+            tail.truncate(first);
+            tail.last = last.or(tail.purged);
+            self.push(Work::Truncate {
+                group: self.0.group,
+                first,
+            })?;
         }
-        tail.truncate(first);
-        tail.last = last.or(tail.purged);
-        self.push(Work::Truncate {
-            group: self.0.group,
-            first,
-        })
+
+        // A snapshot may be installed next, by another thread. It must not reach the disk beside entries that conflict with it.
+        Ok(self.0.queue.drained().await?)
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {

@@ -4,10 +4,9 @@
 //! an empty log would grant it: two of three former voters could then elect a second leader.
 
 use rocksdb::WriteBatch;
-use tokio::sync::oneshot;
 
 use super::keys::{self, Kind};
-use super::{Db, Shared, Store, Work, records};
+use super::{Db, Shared, Store, records};
 use crate::types::LogId;
 use crate::{Fatal, GroupId, snapshot, stored};
 
@@ -55,11 +54,7 @@ impl Store {
     /// # Errors
     /// The group is running, or the store failed.
     pub async fn erase(&self, group: GroupId) -> Result<(), Fatal> {
-        let (done, drained) = oneshot::channel();
-        self.shared.queue.push(Work::Barrier(done), 0, 0)?;
-        drained
-            .await
-            .map_err(|error| Fatal::because("wait for the log", error))??;
+        self.shared.queue.drained().await?;
         let shared = self.shared.clone();
         let erasing = tokio::task::spawn_blocking(move || {
             if !shared.enter(group) {

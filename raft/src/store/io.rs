@@ -73,6 +73,15 @@ struct Waiting {
 }
 
 impl Queue {
+    /// Waits until all earlier work is written.
+    pub(crate) async fn drained(&self) -> Result<(), Fatal> {
+        let (done, drained) = oneshot::channel();
+        self.push(Work::Barrier(done), 0, 0)?;
+        drained
+            .await
+            .map_err(|error| Fatal::because("wait for the log", error))?
+    }
+
     pub(crate) fn new(bytes_max: usize) -> Self {
         let permits =
             (bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS.min(u32::MAX as usize));

@@ -194,6 +194,14 @@ impl Store {
         recover::bound(&self.shared.db)
     }
 
+    /// Binds a store that has no owner yet to this node, and returns the owner. Blocks briefly.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn claim(&self, node: NodeId) -> Result<NodeId, Fatal> {
+        owner(&self.shared.db, node)
+    }
+
     /// What waits for the disk. Cheap; of a moment ago.
     pub fn disk_use(&self) -> DiskUse {
         let (queued_bytes, queue_bytes_max) = self.shared.queue.usage();

@@ -28,6 +28,9 @@ pub struct Wires {
     snapshots: Mutex<Vec<NodeId>>,
     damage: Mutex<bool>,
     calls: AtomicUsize,
+    /// By node, the largest message that reaches it.
+    narrow: Mutex<BTreeMap<NodeId, usize>>,
+    round_trip: Mutex<Duration>,
 }
 
 impl Wires {
@@ -37,6 +40,15 @@ impl Wires {
 
     pub fn heal(&self, id: u64) {
         self.cut.lock().unwrap().remove(&NodeId(id));
+    }
+
+    /// Heartbeats and small entries still reach the node, but no larger message.
+    pub fn narrow(&self, id: u64, bytes: usize) {
+        self.narrow.lock().unwrap().insert(NodeId(id), bytes);
+    }
+
+    pub fn delay(&self, round_trip: Duration) {
+        *self.round_trip.lock().unwrap() = round_trip;
     }
 
     /// Flips a byte of the next snapshot sent.
@@ -93,7 +105,18 @@ impl Peers for Port {
     ) -> BoxFuture<Result<Bytes, PeerError>> {
         let target = self.target(to);
         self.wires.calls.fetch_add(1, Ordering::Relaxed);
-        Box::pin(async move { target?.0.receive(message).await.map_err(network(to)) })
+        let limit = self.wires.narrow.lock().unwrap().get(&to).copied();
+        let round_trip = *self.wires.round_trip.lock().unwrap();
+        Box::pin(async move {
+            if limit.is_some_and(|limit| message.len() > limit) {
+                let reason = "too slow".to_owned();
+                return Err(PeerError::Network { node: to, reason });
+            }
+            if !round_trip.is_zero() {
+                tokio::time::sleep(round_trip).await;
+            }
+            target?.0.receive(message).await.map_err(network(to))
+        })
     }
 
     fn send_snapshot(
@@ -145,6 +168,8 @@ impl Drop for Cluster {
 pub struct Cluster {
     pub wires: Arc<Wires>,
     pub nodes: BTreeMap<u64, Node>,
+    /// Each message carries one entry, and the log is never purged.
+    pub is_stepwise: bool,
 }
 
 pub fn ids(ids: impl IntoIterator<Item = u64>) -> BTreeSet<NodeId> {
@@ -194,11 +219,14 @@ impl Cluster {
             node: NodeId(id),
             wires: Arc::clone(&self.wires),
         });
-        let config = GroupConfig {
+        let mut config = GroupConfig {
             bootstrap,
             peers,
             ..quick()
         };
+        if self.is_stepwise {
+            (config.replicate_entries_max, config.log_keep_entries) = (1, 1_000);
+        }
         let machine = Kv::default();
         let published = Arc::clone(&machine.published);
         let group = Group::start(&store, GroupId(1), NodeId(id), machine, config);
