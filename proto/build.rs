@@ -68,6 +68,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // An export has only what the hash chain covers.
         .field_attribute(".muster.v1.AuditEntry.revision", "#[serde(skip)]")
         .field_attribute(".muster.v1.AuditEntry.position", "#[serde(skip)]")
+        // A webhook's `data` has the same fields.
+        .enum_attribute(".muster.v1.Event.data", "#[serde(untagged)]")
         // `-o json` prints what the API answers.
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;

@@ -43,6 +43,15 @@ fn the_numbers_of_tables_are_frozen() {
 
 #[test]
 fn the_numbers_of_later_tables_are_frozen() {
+    assert_eq!(
+        [
+            table::ARCHIVE,
+            table::DEPARTURE,
+            table::EVENT,
+            table::REPAIR_HOLD
+        ],
+        [52, 53, 56, 57]
+    );
     let control = [
         table::REQUEST,
         table::EXPECTATION,

@@ -26,6 +26,7 @@ pub mod edge;
 mod frozen;
 pub mod gateways;
 pub mod idempotency;
+mod last_run;
 mod leaks;
 pub mod ledger;
 mod lifecycle;

@@ -6,13 +6,14 @@ mod tasks;
 mod watchdog;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use control::{Context, external_checks};
 use futures::future::BoxFuture;
+use membership::contacts::Contacts;
 use membership::{RegistryError, handover, registry};
 use partition::client::Partitions;
 use partition::control::Control;
@@ -47,9 +48,14 @@ const APPLY_TIMEOUT: Duration = Duration::from_millis(200);
 pub struct Config {
     /// The result of [`open`].
     pub store: Store,
+    pub data_dir: PathBuf,
     pub partition: partition::Config,
     /// How long the records of disconnected agents are kept. `None` keeps them forever.
     pub keep_absent: Option<Duration>,
+    /// How long a departed pod's record stays in memory.
+    pub archive_after: Duration,
+    /// How long a node must be silent before its replicas move.
+    pub repair_after: Duration,
     /// Keeps the cluster from switching to a newer storage format.
     pub keep_storage_format: bool,
     pub group: GroupConfig,
@@ -83,6 +89,9 @@ impl Node {
             package_hosts: vec![],
             installation: String::new(),
             keep_absent: None,
+            data_dir: dir.to_owned(),
+            archive_after: Duration::MAX,
+            repair_after: Duration::MAX,
             keep_storage_format: false,
             commit: "",
         };
@@ -97,6 +106,7 @@ impl Node {
     }
 
     async fn start_groups(config: Config) -> Result<Arc<Node>, StartError> {
+        crate::last_run::resume(&config.data_dir);
         let store = config.store.clone();
         let (settings, flags) = (GroupSettings::of(&config), settings::of(&config));
         let control = Control::default();
@@ -143,6 +153,9 @@ impl Node {
             denials: Default::default(),
             denied: Default::default(),
             keep_absent: config.keep_absent,
+            archive_after: config.archive_after,
+            data_dir: config.data_dir,
+            contacts: Contacts::new(config.repair_after),
             settings: flags,
             expiring: Default::default(),
             retention,
@@ -184,6 +197,7 @@ impl Node {
             address: cluster.config.address.clone(),
             requires_tokens: cluster.config.requires_tokens,
             settings: self.settings.clone(),
+            former_id: 0,
             placement: Some(cluster.config.placement.encode_to_vec().into()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };

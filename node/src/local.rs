@@ -58,6 +58,8 @@ pub struct Node {
     pub(crate) denials: parking_lot::Mutex<fleet::governance::denials::Window>,
     pub(crate) denied: Totals,
     pub(crate) keep_absent: Option<Duration>,
+    pub(crate) archive_after: Duration,
+    pub(crate) data_dir: std::path::PathBuf,
     pub(crate) settings: membership::settings::Settings,
     /// What each other node last reported. A node cannot be asked once its certificate has expired.
     pub(crate) expiring: Mutex<BTreeMap<NodeId, BTreeMap<String, u64>>>,
@@ -69,6 +71,7 @@ pub struct Node {
     pub(crate) is_stopping: AtomicBool,
     pub(crate) controller_stalled: AtomicBool,
     pub(crate) transfers: membership::Transfers,
+    pub(crate) contacts: membership::contacts::Contacts,
     pub(crate) notices: broadcast::Sender<Arc<Vec<Notice>>>,
     /// Wakes the task that tells gateways again which agents have pending work.
     pub(crate) resend_requested: tokio::sync::Notify,
@@ -228,7 +231,7 @@ impl Node {
     }
 
     /// The expiring certificates in another node's last response: Unix milliseconds by flag.
-    pub fn last_expiring(&self, node: NodeId) -> BTreeMap<String, u64> {
+    pub(crate) fn last_expiring(&self, node: NodeId) -> BTreeMap<String, u64> {
         self.expiring.lock().get(&node).cloned().unwrap_or_default()
     }
 
@@ -248,6 +251,14 @@ impl Node {
         let since_ms = self.sync_failing_since_ms.load(Ordering::Relaxed);
         let now_ms = partition::millis(self.started.elapsed());
         since_ms != 0 && now_ms.saturating_sub(since_ms) > partition::millis(CONTROL_LEADER_TIMEOUT)
+    }
+
+    /// Whether a majority or the control leader cannot call this node.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        let control = self.control_ledger.group().status();
+        let leader = control.leadership.leader.map_or(0, |it| it.0);
+        let voters = Vec::from_iter(control.voters.iter().map(|it| it.0));
+        self.contacts.is_unreachable(self.id(), leader, &voters)
     }
 
     /// Whether the cluster has several regions and this node has lost the control leader.

@@ -30,7 +30,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_silence};
+use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role};
 
 use crate::cluster::compare::{found_differing, found_disputed};
 use crate::gateways::Streams;
@@ -83,6 +83,7 @@ struct OneGroup {
     name: String,
     status: GroupStatus,
     progress: Option<Vec<Progress>>,
+    quorum_silence: Option<Duration>,
     counts: GroupCounts,
     differing: usize,
     disputed: usize,
@@ -222,6 +223,7 @@ impl OneGroup {
             name: state::layout::group_name(id.0),
             status: group.status(),
             progress: group.progress(),
+            quorum_silence: group.quorum_silence(),
             counts: group.counts(),
             differing,
             disputed,
@@ -356,7 +358,7 @@ impl Seen {
             "muster_group_quorum_silent_seconds",
             "Time since the group's leader last had contact with a quorum",
             self.groups.iter().filter_map(|group| {
-                let silent = quorum_silence(group.progress.as_deref()?)?;
+                let silent = group.quorum_silence?;
                 Some((group.label(), silent.as_secs_f64()))
             }),
         )?;

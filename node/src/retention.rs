@@ -10,7 +10,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use partition::ledger::{act, delete, entry, now_ms, table};
+use partition::ledger::{act, delete, entry, table};
+use partition::runtime::confirmed_ms;
 use partition::{chain, millis};
 use state::control::rollout_state;
 use state::retention::{Retention, expired_rollouts, is_evidence};
@@ -40,7 +41,7 @@ pub async fn run(node: Arc<Node>, retention: Retention, stop: CancellationToken)
 }
 
 async fn pass(node: &Node, retention: Retention) {
-    let cutoff_ms = |keep| now_ms().saturating_sub(millis(keep));
+    let cutoff_ms = |keep| confirmed_ms().saturating_sub(millis(keep));
     let partitions = node.hosted();
     for partition in partitions.iter().filter(|partition| partition.leads()) {
         let group = partition.ledger.name();

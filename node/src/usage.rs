@@ -13,6 +13,7 @@ use std::collections::HashMap;
 
 use fleet::flows::history::History;
 use parking_lot::MutexGuard;
+use partition::clock::CLOCK;
 use proto::edge::{Report, Samples};
 use proto::uid::Uid;
 
@@ -43,6 +44,13 @@ impl Node {
             })
         };
         let replicas = self.region_replicas(region);
+        CLOCK.witness(
+            batch
+                .samples
+                .iter()
+                .map(|it| it.time_ms)
+                .filter(|it| *it != 0),
+        );
         let samples = batch.samples.into_iter().filter_map(|sample| {
             let uid = Uid::from_wire(&sample.instance_uid).ok()?;
             let valid = is_valid(&sample.token);

@@ -11,7 +11,7 @@ pub const TRUNCATED_HEADER: &str = "muster-truncated";
 pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
 
 /// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 11] = [
+pub const SUBSCRIBABLE: [EventType; 13] = [
     EventType::RolloutHalted,
     EventType::RolloutCompleted,
     EventType::ApprovalNeeded,
@@ -23,6 +23,8 @@ pub const SUBSCRIBABLE: [EventType; 11] = [
     EventType::IncidentStarted,
     EventType::IncidentEnded,
     EventType::TokenWaiting,
+    EventType::BacklogFound,
+    EventType::ClusterUnhealthy,
 ];
 
 /// The `type` in a webhook's JSON body.
@@ -39,6 +41,8 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::IncidentStarted => "incident.started",
         EventType::IncidentEnded => "incident.ended",
         EventType::TokenWaiting => "token.waiting",
+        EventType::BacklogFound => "backlog.found",
+        EventType::ClusterUnhealthy => "cluster.unhealthy",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
     }

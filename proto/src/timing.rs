@@ -10,7 +10,7 @@ const QUORUM_CHECK: Duration = Duration::from_secs(1);
 /// Failure-detection timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Time between Raft heartbeats. A round trip between nodes must be shorter.
+    /// Time between Raft heartbeats.
     pub heartbeat: Duration,
     /// A leader stops answering agents after this long without a quorum.
     pub quorum: Duration,

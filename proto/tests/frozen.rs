@@ -206,6 +206,7 @@ fn agent() -> store::Agent {
         substitutions: texts(&["host-17"]),
     };
     store::Agent {
+        archived_ms: 0,
         account: None,
         first_config: None,
         lost_config: None,
@@ -1136,6 +1137,7 @@ fn what_a_cluster_is_is_frozen() {
 #[test]
 fn nodes_of_a_cluster_are_frozen() {
     let node = store::ClusterNode {
+        replaced_by: 0,
         id: 3,
         address: text("10.0.0.3:4322"),
         disk: (1..=16).collect(),

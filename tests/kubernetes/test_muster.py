@@ -166,16 +166,18 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
     eventually("the budget", lambda: namespace.get("pdb", "muster-server")["status"]["disruptionsAllowed"] == 1)
 
     namespace.kubectl("delete", "pvc/data-muster-2", "pod/muster-2", "--timeout=2m")
-    eventually("the empty node's refusal", lambda: "has had another data directory" in log("muster-2"))
-    upgrade_and_rebalance(namespace, "cluster.replacements.2=1")
+    eventually("the empty node's new ID", lambda: "node=102" in log("muster-2"))
     status = admin.wait_until_healthy()
     assert {tuple(group) for group in voters(status)} == {(1, 3, 102)}, status
 
-    # This Job finds node 2 already gone.
     upgrade_and_rebalance(namespace, "cluster.nodes=4")
     status = admin.wait_until_healthy()
     assert {node for group in voters(status) for node in group} == {1, 3, 4, 102}, status
     assert [pod.name for pod in first if pod.deleted or pod.restarts] == ["muster-2"]
+
+    # A runbook written for 0.6.0 sets this after deleting a claim.
+    upgrade_and_rebalance(namespace, "cluster.replacements.2=1")
+    assert {node for group in voters(admin.wait_until_healthy()) for node in group} == {1, 3, 4, 102}
 
     namespace.kubectl("delete", "secret", "muster-3-tls")
     namespace.upgrade("muster", "cluster.nodes=4")

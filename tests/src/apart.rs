@@ -14,7 +14,7 @@ use crate::wait::{eventually, holds};
 pub const NODES: [u8; 3] = [1, 2, 3];
 pub const FIVE_NODES: [u8; 5] = [1, 2, 3, 4, 5];
 pub const GATEWAYS: [u8; 2] = [11, 12];
-const PEERS: u16 = 4322;
+pub const PEERS: u16 = 4322;
 const OPAMP: u16 = 4320;
 const API: u16 = 4321;
 
@@ -110,6 +110,10 @@ impl Apart {
     }
 
     pub fn start_node(&self, node: u8) {
+        self.start_node_in(node, &self.disk(node).variables());
+    }
+
+    pub fn start_node_in(&self, node: u8, environment: &[(&str, &OsStr)]) {
         let address = |node| Network::address(node, PEERS);
         let founders = self.nodes.iter();
         let founders = founders.map(|node| format!("{node}={}", address(*node)));
@@ -126,7 +130,7 @@ impl Apart {
         if self.control_only.contains(&node) {
             args.push("--no-partitions".to_owned());
         }
-        self.start(node, args, &self.disk(node).variables());
+        self.start(node, args, environment);
     }
 
     /// One node more, on a sound disk, which asks this one for its number.

@@ -61,13 +61,20 @@ impl Api {
 
     /// As [`Api::list`], of a server that may not be there.
     pub async fn try_list(&self, selector: &str) -> Result<Vec<Agent>, Status> {
-        let request = ListAgentsRequest {
+        let mut request = ListAgentsRequest {
             selector: selector.to_owned(),
             page_size: 1_000,
             ..Default::default()
         };
-        let mut agents = self.agents.clone();
-        Ok(agents.list_agents(request).await?.into_inner().agents)
+        let (mut service, mut agents) = (self.agents.clone(), Vec::new());
+        loop {
+            let page = service.list_agents(request.clone()).await?.into_inner();
+            agents.extend(page.agents);
+            if page.next_page_token.is_empty() {
+                return Ok(agents);
+            }
+            request.page_token = page.next_page_token;
+        }
     }
 
     /// Nodes and groups as a gateway sees them.

@@ -8,7 +8,7 @@ use muster_loadtest::fleet::Transport;
 use muster_loadtest::pod::Pods;
 use muster_loadtest::{Fleet, FleetConfig};
 
-use crate::api::Api;
+use crate::api::{Api, voters};
 use crate::cli::Cli;
 use crate::grants::{Acts, unexplained};
 use crate::manifest::{config, family, role};
@@ -62,7 +62,8 @@ impl Crowd {
         config.transport = Transport::Mixed;
         // In a network of its own; everywhere else a fleet goes no further than loopback.
         config.allow_remote = !api.ip().is_loopback();
-        config.options.interval = Duration::from_millis(300);
+        // A large fleet polls less often, so that two cores can serve it.
+        config.options.interval = Duration::from_millis(agents.max(300) as u64);
         config.options.apply_timeout = Duration::from_millis(200);
         let fleet = Fleet::start(config).unwrap();
         fleet.connected(SOON).await.unwrap();
@@ -185,6 +186,17 @@ impl Crowd {
             let answer = view.nodes.iter().filter(|node| node.answers);
             let answer: Vec<u64> = answer.map(|node| node.id).collect();
             holds(answer == nodes, &view.nodes)
+        })
+        .await;
+    }
+
+    /// Waits until every group has exactly these voters, and the cluster is healthy.
+    pub async fn is_voted_by(&self, nodes: &[u64]) {
+        eventually(PATIENCE, "the votes to move", async || {
+            let view = self.api.cluster().await;
+            let view = view.map_err(|status| status.to_string())?;
+            let has_moved = view.groups.iter().all(|it| voters(it).iter().eq(nodes));
+            holds(has_moved && view.waits_for.is_empty(), &view)
         })
         .await;
     }

@@ -197,6 +197,23 @@ impl Network {
         );
     }
 
+    /// Drops what `from` sends to one port of `to`, as a firewall would. Connections that `to` opens still work.
+    pub fn close_port(&self, from: u8, to: u8, port: u16) {
+        // A blackhole would tell the sender at once. Packets that are routed to loopback vanish silently.
+        let route = ["route", "replace", "default", "dev", "lo", "table", "100"];
+        within(self.process(from), &route);
+        self.port_rule("add", from, to, port);
+    }
+
+    pub fn open_port(&self, from: u8, to: u8, port: u16) {
+        self.port_rule("del", from, to, port);
+    }
+
+    fn port_rule(&self, verb: &str, from: u8, to: u8, port: u16) {
+        let rule = format!("rule {verb} to 10.77.0.{to} ipproto tcp dport {port} lookup 100");
+        within(self.process(from), &Vec::from_iter(rule.split(' ')));
+    }
+
     /// Pulls the plug of this host, or puts it back in.
     pub fn plug(&self, host: u8, state: &str) {
         ip(&["link", "set", &format!("v{host}"), state]);

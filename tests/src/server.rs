@@ -1,6 +1,7 @@
 //! A `muster serve` process of its own: free loopback ports, a data directory that goes with it, logs that stay when a
 //! test fails.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -150,6 +151,14 @@ impl Server {
     /// Starts once more with the same data, addresses and options, as this program.
     pub fn again_as(&mut self, program: &Path) {
         self.program = program.to_owned();
+        self.again();
+    }
+
+    /// Starts once more with the same data, addresses and options, in this environment.
+    pub fn again_in(&mut self, environment: &[(&str, &OsStr)]) {
+        let owned =
+            |(name, value): &(&str, &OsStr)| ((*name).to_owned(), value.display().to_string());
+        self.environment = environment.iter().map(owned).collect();
         self.again();
     }
 

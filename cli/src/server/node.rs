@@ -1,8 +1,10 @@
 //! `muster node`: one node of the state cluster.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::sync::{Arc, Once, OnceLock};
+mod args;
+mod entry;
+mod listener;
+
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -10,11 +12,10 @@ use api::{Actor, Role};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use futures::{Stream, StreamExt};
 use node::Node;
-use node::cluster::{Identity, PeerService, join, may_bootstrap};
-use node::edge::{AGE, EdgeService};
-use node::peers::{Cluster, Config, RESUME_ABOVE};
+use node::cluster::PeerService;
+use node::edge::EdgeService;
+use node::peers::Cluster;
 use prometheus_client::registry::Registry;
 use proto::edge::{ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, ROLE_HEADER, is_regional_read};
 use raft::NodeId;
@@ -22,10 +23,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tower::ServiceExt;
 
+pub use self::args::NodeArgs;
+use self::listener::Listener;
 use super::listeners::export;
-use super::options::{Certificates, Log, State, private_dir};
+use super::options::private_dir;
 use super::passing::{find_node, is_of_gateway, not_leader};
-use super::places::{self, Accepted};
 use super::probes::Ready;
 use super::serve::gauge;
 use super::{access, operators, ready, with_telemetry};
@@ -36,91 +38,6 @@ const STOP: Duration = Duration::from_secs(5);
 
 /// What calls that are under way may take at the end.
 const DRAIN: Duration = Duration::from_secs(2);
-
-/// Dead connections are looked for so often.
-const PING: Duration = Duration::from_secs(5);
-
-/// What a peer may send on one HTTP/2 stream before it waits. An adaptive window is 64 KiB on a quiet connection, so
-/// the first configs of a wave would take several round trips each.
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
-
-/// A reported config usually fits in one frame.
-const FRAME_BYTES: u32 = 256 << 10;
-
-const EXAMPLES: &str = "\
-Bootstrap a three-node cluster, using the same --founders list on each node:
-  muster node --cluster prod --id 1 --listen 127.0.0.1:5001 --data-dir n1 \\
-      --founders 1=127.0.0.1:5001,2=127.0.0.1:5002,3=127.0.0.1:5003
-Add a node and rebalance:
-  muster node --cluster prod --join 127.0.0.1:5001 --listen 127.0.0.1:5004 --data-dir n4
-  muster cluster plan      # show the planned moves
-  muster cluster apply
-Start a gateway:
-  muster gateway --cluster prod --nodes 127.0.0.1:5001,127.0.0.1:5002,127.0.0.1:5003
-Run a test cluster on this machine:
-  muster local-cluster --data-dir ./cluster";
-
-/// Options of `muster node`.
-#[derive(clap::Args, Debug)]
-#[command(after_help = EXAMPLES)]
-pub struct NodeArgs {
-    /// Name of the cluster; nodes and gateways of other clusters are rejected
-    #[arg(long, env = "MUSTER_CLUSTER", value_name = "NAME")]
-    cluster: String,
-
-    /// This node's ID in --founders. The ID is tied to the data directory: a node that loses its data must join as a
-    /// new node
-    #[arg(long, env = "MUSTER_NODE_ID", value_name = "N", requires = "founders", value_parser = clap::value_parser!(u64).range(1..))]
-    id: Option<u64>,
-
-    /// Address to listen on for other nodes and gateways
-    #[arg(
-        long,
-        default_value = "127.0.0.1:4322",
-        env = "MUSTER_NODE_LISTEN",
-        value_name = "ADDRESS"
-    )]
-    listen: SocketAddr,
-
-    /// Bootstrap a cluster with these comma-separated initial members (ID=HOST:PORT). Use an odd number of nodes and
-    /// the same list on each
-    #[arg(long, value_delimiter = ',', requires = "id", required_unless_present = "join", value_name = "ID=ADDRESS", value_parser = founder)]
-    founders: Vec<(u64, String)>,
-
-    /// Join an existing cluster through these comma-separated nodes (HOST:PORT); the cluster assigns the node ID
-    #[arg(long, value_delimiter = ',', conflicts_with = "founders", value_name = "ADDRESS", value_parser = super::options::node_address)]
-    join: Vec<String>,
-
-    /// Address at which peers reach this node, if different from --listen. Initial members use their --founders address
-    #[arg(long, conflicts_with = "founders", value_name = "ADDRESS", value_parser = super::options::node_address)]
-    advertise: Option<String>,
-
-    /// Interval between replica consistency checks of the groups this node leads; each replica reads all its data for a
-    /// check
-    #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = proto::duration::parse)]
-    compare_every: Duration,
-
-    /// Require tokens on every gateway of the cluster. The control leader writes the first admin token to DIR/admin.token
-    #[arg(long)]
-    require_tokens: bool,
-
-    /// Without peer certificates, allow a non-loopback address and other users. Anyone who can connect has full access
-    #[arg(long)]
-    insecure_public: bool,
-
-    #[command(flatten)]
-    placement: super::placement::PlacementArgs,
-    #[command(flatten)]
-    certificates: Certificates,
-    #[command(flatten)]
-    admin_token: super::admin_token::AdminToken,
-    #[command(flatten)]
-    probes: super::probes::Probes,
-    #[command(flatten)]
-    state: State,
-    #[command(flatten)]
-    log: Log,
-}
 
 /// Runs until SIGTERM or SIGINT, then drains.
 pub async fn run(args: NodeArgs) -> anyhow::Result<()> {
@@ -133,70 +50,45 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     args.check()?;
     let admin_secret = args.admin_token.read()?;
     private_dir(&args.state.data_dir)?;
-    let listener = tokio::net::TcpListener::bind(args.listen)
-        .await
-        .with_context(|| format!("cannot listen on {}", args.listen))?;
-    let certificates = args.certificates.load(&args.cluster, tls::Name::AnyNode)?;
-    let store = node::open(&args.state.data_dir, true).await?;
-    let fresh = Identity::read(&args.state.data_dir)?.is_none();
-    // From a server or a backup, of which nobody else has anything.
-    let brings_data = fresh && store.owner()?.is_some();
-    if brings_data {
-        args.founds_alone()?;
-    }
-    let config = args.config(store.id().0, certificates.as_deref());
-    let Some(config) = stop.run_until_cancelled(config).await else {
-        return Ok(());
-    };
-    let (config, identity) = config?;
-    let id = config.node.0;
-    anyhow::ensure!(
-        certificates
-            .as_ref()
-            .is_none_or(|own| own.shows(tls::Name::Node(id))),
-        "--peer-cert was not issued for node {id}, so peers would reject it: issue one with `muster certs issue --node {id}`"
-    );
-    let known = identity
-        .nodes
-        .iter()
-        .map(|(id, at)| (NodeId(*id), at.clone()))
-        .collect();
-    let cluster = Arc::new(Cluster::new(config, &known, certificates.clone()));
-    let door = PeerService::new(cluster.clone(), store.clone(), fresh);
     let mut registry = Registry::default();
     gateway::certificate_metrics::register(&mut registry);
     let gauges = node::metrics::Metrics::register(&mut registry);
+    let registry = Arc::new(registry);
+    let listener = Listener::bind(&args, gauges.connections.clone()).await?;
+    let store = node::open(&args.state.data_dir, true).await?;
+
+    // A node can wait long for its ID, and must not be killed for that.
+    let running = Running::default();
+    (args.probes).start(registry.clone(), readiness(running.clone()), stop.clone())?;
+    let identifying = Box::pin(entry::identify(&args, &store, &listener));
+    let Some((identity, fresh)) = stop.run_until_cancelled(identifying).await.transpose()? else {
+        return Ok(());
+    };
+    let (id, known) = (identity.node, identity.nodes.into_iter());
+    let known = known.map(|(id, at)| (NodeId(id), at)).collect();
+    let config = args.config(NodeId(id), store.id().0);
+    let cluster = Arc::new(Cluster::new(config, &known, listener.certificates.clone()));
+    let door = PeerService::new(cluster.clone(), store.clone(), fresh);
+
     // Others are answered until everything here has ended.
     let ended = CancellationToken::new();
     let _ends = ended.clone().drop_guard();
-    let registry = Arc::new(registry);
-    args.probes
-        .start(registry.clone(), readiness(door.clone()), stop.clone())?;
-    let figures = Figures::new(registry.clone());
-    let exporting = export(figures, ended.clone());
+    let exporting = export(Figures::new(registry.clone()), ended.clone());
     tokio::spawn(supervise::until("export", ended.clone(), exporting));
-    let address = listener.local_addr()?;
-    let checks_users = certificates.is_none() && !args.insecure_public;
-    let incoming = places::accept(listener, gauges.connections.clone())
-        .filter(move |it| std::future::ready(!checks_users || is_of_trusted_user(it, address)));
-    let serving = answer(
-        routes(&door, registry),
-        incoming,
-        certificates,
-        ended.clone(),
-    );
+    let routes = routes(&door, registry, readiness(running.clone()));
+    let serving = listener.serve(routes, ended.clone())?;
     let serving = tokio::spawn(supervise::until("peer-listener", ended.clone(), serving));
-    if fresh && !brings_data && !cluster.config.founders.is_empty() {
-        let founding = stop.run_until_cancelled(may_bootstrap(&cluster)).await;
-        match founding {
-            Some(founding) => founding?,
-            None => return Ok(()),
-        }
-    }
-    // Not before: what is written down is never asked again.
-    identity.write(&args.state.data_dir)?;
-    let node = Node::start(args.state.config(store, Some(cluster))).await?;
+    // The port must close with that task, so that peers do not wait for a node that is stopping.
+    drop(listener);
+
+    let config = node::Config {
+        cluster: Some(cluster),
+        repair_after: args.repair_after,
+        ..args.state.config(store)
+    };
+    let node = Node::start(config).await?;
     door.open(node.clone());
+    running.get_or_init(|| node.clone());
     let gauging = gauge(node.clone(), gauges, stop.clone());
     let gauging = tokio::spawn(supervise::until("gauges", stop.clone(), gauging));
     access::warn_of_unauthenticated_tokens(&node);
@@ -233,195 +125,18 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     }
 }
 
-impl NodeArgs {
-    /// The address that this node gives its peers when it joins.
-    fn advertised(&self) -> String {
-        let given = self.advertise.clone();
-        given.unwrap_or_else(|| self.listen.to_string())
-    }
+/// The node, once it has started.
+type Running = Arc<OnceLock<Arc<Node>>>;
 
-    /// What is wrong with the options, said before anything is made on disk.
-    fn check(&self) -> anyhow::Result<()> {
-        let founders: BTreeMap<u64, &String> =
-            self.founders.iter().map(|(id, at)| (*id, at)).collect();
-        anyhow::ensure!(
-            founders.len() == self.founders.len(),
-            "--founders lists a node twice: each node needs a unique ID"
-        );
-        anyhow::ensure!(
-            founders.is_empty() || founders.len() % 2 == 1,
-            "--founders lists {} nodes: use an odd number, such as 3 or 5",
-            founders.len()
-        );
-        if let Some(id) = self.id {
-            anyhow::ensure!(
-                founders.contains_key(&id),
-                "--founders does not include this node: add {id}=HOST:PORT"
-            );
-        }
-        anyhow::ensure!(
-            self.listen.ip().is_loopback()
-                || self.insecure_public
-                || self.certificates.peer_cert.is_some(),
-            "{} is not a loopback address, and without certificates anyone who can connect has full access: pass --peer-cert, --peer-key and --peer-ca (`muster certs` creates them), listen on 127.0.0.1, or pass --insecure-public if this network is trusted",
-            self.listen
-        );
-        if !self.join.is_empty() {
-            let address = self.advertised();
-            anyhow::ensure!(
-                !address
-                    .parse::<SocketAddr>()
-                    .is_ok_and(|address| address.ip().is_unspecified() || address.port() == 0),
-                "this node would advertise {address}, which peers cannot connect to: pass --advertise HOST:PORT with a reachable address"
-            );
-        }
-        Ok(())
-    }
-
-    /// Which node this is, and where others are: as it is written in the data directory, as founders are told, or as
-    /// the cluster says that it joins.
-    /// A directory with data and no node's name in it is that of one process, or a restored one. Founders that do not have
-    /// that data would found an empty cluster beside it.
-    fn founds_alone(&self) -> anyhow::Result<()> {
-        anyhow::ensure!(
-            self.founders.len() == 1,
-            "{} has data that other nodes do not have: bootstrap the cluster with this node alone (--id 1 --founders \
-             1=ADDRESS), then have the others --join it with empty directories",
-            self.state.data_dir.display()
-        );
-        Ok(())
-    }
-
-    async fn config(
-        &self,
-        disk: [u8; 16],
-        certificates: Option<&tls::Mutual>,
-    ) -> anyhow::Result<(Config, Identity)> {
-        let dir = &self.state.data_dir;
-        let founders: BTreeMap<NodeId, String> = self
-            .founders
-            .iter()
-            .map(|(id, address)| (NodeId(*id), address.clone()))
-            .collect();
-        let own = self.advertised();
-        let placement = self.placement.placement();
-        let identity = match (self.id, Identity::read(dir)?) {
-            (Some(node), _) => {
-                let nodes = founders.iter().map(|(id, at)| (id.0, at.clone())).collect();
-                let (cluster, node) = (self.cluster.clone(), node);
-                Identity {
-                    cluster,
-                    node,
-                    nodes,
-                }
-            }
-            (None, Some(found)) if found.cluster == self.cluster => found,
-            (None, found) => {
-                if let Some(found) = found {
-                    Identity {
-                        cluster: self.cluster.clone(),
-                        ..found
-                    }
-                    .check(dir)?;
-                }
-                let this = (own.as_str(), &placement);
-                let joined = join(&self.cluster, disk, this, &self.join, certificates).await;
-                let joined = joined.map_err(|why| {
-                    anyhow::anyhow!("cannot join cluster `{}`: {why}", self.cluster)
-                })?;
-                tracing::info!(node = joined.node, "node ID assigned");
-                Identity {
-                    cluster: self.cluster.clone(),
-                    node: joined.node,
-                    nodes: joined
-                        .nodes
-                        .into_iter()
-                        .map(|n| (n.node, n.address))
-                        .collect(),
-                }
-            }
-        };
-        identity.check(dir)?;
-        let node = NodeId(identity.node);
-        let address = founders.get(&node).cloned().unwrap_or(own);
-        let config = Config {
-            name: self.cluster.clone(),
-            node,
-            address,
-            founders,
-            disk,
-            compare_every: self.compare_every,
-            resume_above: RESUME_ABOVE,
-            requires_tokens: self.require_tokens,
-            placement,
-        };
-        Ok((config, identity))
-    }
-}
-
-/// `ID=HOST:PORT`.
-fn founder(text: &str) -> Result<(u64, String), String> {
-    let wrong = || "expected ID=HOST:PORT, e.g. 1=10.0.0.1:4322".to_owned();
-    let (id, address) = text.split_once('=').ok_or_else(wrong)?;
-    let id = id.parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
-    Ok((id, super::options::node_address(address)?))
-}
-
-/// Without certificates, a peer can do anything, so only root and this node's user may be one.
-fn is_of_trusted_user(accepted: &Accepted, listener: SocketAddr) -> bool {
-    static WARNED: Once = Once::new();
-
-    let Ok((_, peer)) = accepted else {
-        return true;
-    };
-    let is_trusted = gateway::local_user::is_trusted(*peer, listener);
-    if !is_trusted {
-        WARNED.call_once(|| {
-            tracing::warn!(%peer, "refused a peer that runs neither as root nor as this node's user: use peer certificates, or --probe-listen for metrics");
-        });
-    }
-    is_trusted
-}
-
-/// Serves until told to stop.
-async fn answer(
-    routes: axum::Router,
-    incoming: impl Stream<Item = Accepted> + Send + 'static,
-    certificates: Option<Arc<tls::Mutual>>,
-    stop: CancellationToken,
-) -> Result<(), tonic::transport::Error> {
-    let server = tonic::transport::Server::builder()
-        .tcp_nodelay(true)
-        .http2_keepalive_interval(Some(PING))
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(4 * STREAM_WINDOW_BYTES)
-        .max_frame_size(FRAME_BYTES)
-        .max_concurrent_streams(None)
-        .max_connection_age(AGE)
-        .accept_http1(true)
-        .add_routes(routes.into());
-    let stopped = stop.cancelled_owned();
-    match certificates {
-        None => {
-            let incoming = incoming.map(|accepted| accepted.map(|(stream, _)| stream));
-            server.serve_with_incoming_shutdown(incoming, stopped).await
-        }
-        Some(certificates) => {
-            let incoming = certificates.accept(incoming);
-            server.serve_with_incoming_shutdown(incoming, stopped).await
-        }
-    }
-}
-
-fn readiness(door: PeerService) -> Ready {
-    Arc::new(move || match door.node() {
+fn readiness(running: Running) -> Ready {
+    Arc::new(move || match running.get() {
         Some(node) => ready(node.clone())(),
         None => Err("the node is starting".to_owned()),
     })
 }
 
 /// Nodes and gateways, operators' calls that gateways pass on, health and metrics.
-fn routes(door: &PeerService, registry: Arc<Registry>) -> axum::Router {
+fn routes(door: &PeerService, registry: Arc<Registry>, ready: Ready) -> axum::Router {
     let mut services = tonic::service::Routes::builder();
     services.add_service(door.service());
     services.add_service(door.partition_service());
@@ -430,7 +145,6 @@ fn routes(door: &PeerService, registry: Arc<Registry>) -> axum::Router {
         door: door.clone(),
         services: Arc::default(),
     };
-    let ready = readiness(door.clone());
     services
         .routes()
         .prepare()

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::Context;
 use gateway::{IpNet, Limits, Listener, TlsFiles, TrustedProxies};
-use node::peers::Cluster;
 use node::{Config, memory, otelcol};
 
 use crate::observe;
@@ -40,7 +39,7 @@ const POLLING_CONNECTION_BYTES: usize = 48 << 10;
 /// With less everybody would be late.
 const LEAST: Duration = Duration::from_millis(100);
 
-fn some_time(text: &str) -> Result<Duration, String> {
+pub fn some_time(text: &str) -> Result<Duration, String> {
     let time = proto::duration::parse(text).map_err(|error| error.to_string())?;
     match time < LEAST {
         true => Err("must be at least 100ms".to_owned()),
@@ -78,6 +77,11 @@ pub struct Fleet {
     /// Remove lost and left agents from the inventory after this time [default: keep them]
     #[arg(long, env = "MUSTER_KEEP_ABSENT", value_name = "DURATION", value_parser = some_time)]
     pub keep_absent: Option<Duration>,
+
+    /// Move the record of a pod from memory to the archive on disk this long after it has gone
+    #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = some_time)]
+    pub archive_after: Duration,
+
     /// Do not switch to a newer storage format, so that a downgrade stays possible. Set it on every node
     #[arg(long, env = "MUSTER_KEEP_STORAGE_FORMAT")]
     pub keep_storage_format: bool,
@@ -288,8 +292,8 @@ impl State {
         }
     }
 
-    /// Settings of a node, alone or in a cluster.
-    pub fn config(&self, store: raft::Store, cluster: Option<std::sync::Arc<Cluster>>) -> Config {
+    /// Settings of a single server, to which a node of a cluster adds its own.
+    pub fn config(&self, store: raft::Store) -> Config {
         let fleet = &self.fleet;
         Config {
             store,
@@ -306,7 +310,10 @@ impl State {
                 },
                 shed_registrations_at: fleet.shed_registrations_at,
             },
+            data_dir: self.data_dir.clone(),
             keep_absent: fleet.keep_absent,
+            archive_after: fleet.archive_after,
+            repair_after: Duration::MAX,
             keep_storage_format: fleet.keep_storage_format,
             group: self.group(),
             external_checks: fleet.gates.config(),
@@ -319,7 +326,7 @@ impl State {
                     .to_string_lossy()
                     .into_owned()
             }),
-            cluster,
+            cluster: None,
             commit: env!("MUSTER_BUILD_COMMIT"),
         }
     }

@@ -52,7 +52,7 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
         );
     }
     let store = node::open(&args.state.data_dir, false).await?;
-    let node = Node::start(args.state.config(store, None)).await?;
+    let node = Node::start(args.state.config(store)).await?;
     access::warn_of_unauthenticated_tokens(&node);
     let required = args.edge.require_tokens;
     if required {

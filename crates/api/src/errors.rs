@@ -31,9 +31,9 @@ pub(crate) fn denied(refused: &actor::Refused) -> Status {
 pub(crate) fn write_error(error: &ProposeError) -> Status {
     let text = chain(error);
     match error {
-        ProposeError::Conflict(_) => Status::aborted(format!(
-            "the object was modified concurrently: {text}; check its state and retry"
-        )),
+        ProposeError::Conflict(_) => Status::aborted(
+            "the object was modified concurrently: nothing was stored; check its state and retry",
+        ),
         ProposeError::StaleEpoch(_) => Status::aborted(text),
         ProposeError::Group {
             source: LogError::TooLarge { .. },

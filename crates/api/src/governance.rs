@@ -4,7 +4,7 @@ use control::ops::{approval, deletion, freezes, pins};
 use fleet::desired_state::PinTarget;
 use fleet::governance::actor::Act;
 use fleet::governance::freeze::NO_END_MS;
-use partition::ledger::now_ms;
+use partition::runtime::{now_ms, possible_times_ms};
 use proto::api::governance_service_server::GovernanceService;
 use proto::{api, store};
 use state::freezes::time_text;
@@ -135,8 +135,11 @@ impl GovernanceService for Api {
 }
 
 fn freeze_view(stored: &store::Freeze) -> api::Freeze {
-    let now = now_ms();
-    let window = state::freezes::freeze(stored, now).window(now);
+    // While the clock is unconfirmed, a freeze also holds by the time before the jump.
+    let window_at = |at_ms| state::freezes::freeze(stored, at_ms).window(at_ms);
+    let holds = |at_ms: &u64| window_at(*at_ms).is_some_and(|it| it.start <= *at_ms);
+    let now = possible_times_ms().find(holds).unwrap_or_else(now_ms);
+    let window = window_at(now);
     let freeze_state = match &window {
         None => api::WindowState::Ended,
         Some(window) if window.start > now => api::WindowState::Scheduled,

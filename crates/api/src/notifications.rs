@@ -1,4 +1,6 @@
-//! The notification service: manages the webhooks that announce events, and lists their deliveries.
+//! The notification service: manages the webhooks that announce events, lists their deliveries, and streams events.
+
+mod watch;
 
 use fleet::governance::actor::Act;
 use http::Uri;
@@ -19,6 +21,7 @@ use super::details::{bad_field, with_reason};
 use super::errors::not_found;
 use super::{Api, storage_error};
 use crate::Reply;
+use crate::watch::Watch;
 
 const URL_BYTES_MAX: usize = 2048;
 
@@ -108,6 +111,18 @@ impl NotificationService for Api {
         let event = act(&actor, "webhook.test", object, delivery.error.clone());
         self.commit_audited(String::new(), writes, event).await?;
         Ok(Response::new(delivery_view(name, delivery)))
+    }
+
+    type WatchEventsStream = Watch<api::Event>;
+
+    async fn watch_events(
+        &self,
+        request: Request<api::WatchEventsRequest>,
+    ) -> Reply<Self::WatchEventsStream> {
+        let teams = self.operator(&request, Act::Read)?.0.teams;
+        self.event_watch(request.into_inner(), teams)
+            .await
+            .map(Response::new)
     }
 
     async fn list_deliveries(

@@ -28,10 +28,20 @@ impl Api {
                 ..Default::default()
             };
             let open = self.rollouts(&open, own).await;
-            api::FleetStatus {
+            let mut status = api::FleetStatus {
                 changing: or_unknown(open.map(|it| answers::what_changes(&it.rollouts))),
                 ..heavy::sum(|| self.status_of_agents(&selector, own)).await
+            };
+
+            // The cluster concerns the whole fleet, so a team cannot read it.
+            if own.is_none() {
+                let cluster = self.cluster_status().await;
+                status
+                    .running
+                    .extend(or_unknown(cluster.map(|it| answers::of_cluster(&it))));
+                status.running.sort_by_key(|it| it.level);
             }
+            status
         };
         // The selector names the teams, so only callers with the same teams share a read.
         let max_age = Duration::from_millis(request.max_age_ms.into());

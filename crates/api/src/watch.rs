@@ -10,6 +10,8 @@ use tonic::Status;
 use super::Api;
 
 const PERIOD: Duration = Duration::from_secs(1);
+/// A third of the 60 s after which load balancers typically close an idle connection.
+pub(super) const HEARTBEAT: Duration = Duration::from_secs(20);
 const WATCHES_MAX: usize = 1000;
 static WATCHES: Semaphore = Semaphore::const_new(WATCHES_MAX);
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use partition::client::Query;
 use partition::ledger::{Fatal, delete_any, entry, now_ms, put, put_any, table};
-use partition::runtime::{sleep, unblock};
+use partition::runtime::{is_time_confirmed, sleep, unblock};
 use partition::{Partition, VOLUME_SLOT_MS, chain};
 use proto::store::{Entry, VolumeCheckpoint, VolumeDay, VolumeRow};
 use proto::wire::Encoded;
@@ -124,6 +124,10 @@ fn stored_day(partition: &Partition, day: u64) -> Result<Vec<VolumeRow>, Fatal> 
 }
 
 fn next_entry(partition: &Partition) -> Result<Option<(Entry, usize)>, Fatal> {
+    if !is_time_confirmed() {
+        return Ok(None);
+    }
+
     let (version, before) = checkpoint(partition)?;
     if !partition.leads() || partition.control().read().node_before("0.7.0").is_some() {
         partition.drop_volume_before(before.through_ms);

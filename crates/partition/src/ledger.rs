@@ -179,7 +179,7 @@ impl Fatal {
 /// Why a log did not acknowledge an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    #[error("not the leader")]
+    #[error("it has no leader at the moment")]
     NotLeader,
     /// It may have been committed, or may be later.
     #[error("outcome unknown")]
@@ -194,7 +194,7 @@ pub enum LogError {
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
     /// Somebody else changed the document meanwhile.
-    #[error("document {:?} of table {} has version {}, {} was expected", String::from_utf8_lossy(&.0.key), .0.table, .0.found, .0.expected)]
+    #[error("other changes to the same object kept coming first")]
     Conflict(Conflict),
     /// The program it was decided on is not the newest that the group accepted.
     #[error("decided on program {}, the group accepts none before {}", .0.epoch, .0.floor)]

@@ -10,12 +10,16 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
+use crate::clock::CLOCK;
+
 /// A single-threaded replacement for tokio's timers, the system's clocks and its entropy.
 pub trait Runtime {
     /// Monotonic time since any fixed moment.
     fn elapsed(&self) -> Duration;
     /// Milliseconds since 1970.
     fn wall_ms(&self) -> u64;
+    /// See [`Clock::confirmed_ms`](crate::clock::Clock::confirmed_ms). `None` if it is the wall time.
+    fn confirmed_ms(&self) -> Option<u64>;
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
     fn random(&self) -> u64;
     /// Replaces the sizes given to [`batch`], so that a small fleet also needs several passes.
@@ -72,7 +76,58 @@ impl std::ops::Add<Duration> for Instant {
 pub fn now_ms() -> u64 {
     SIMULATED
         .get()
-        .map_or_else(crate::clock::now_ms, Runtime::wall_ms)
+        .map_or_else(|| CLOCK.now_ms(), Runtime::wall_ms)
+}
+
+/// False for a while after a start with a clock that has jumped. Nothing may then be deleted or ended for its age.
+pub fn is_time_confirmed() -> bool {
+    let simulated = SIMULATED.get();
+    simulated.map_or_else(|| CLOCK.is_confirmed(), |it| it.confirmed_ms().is_none())
+}
+
+/// As [`now_ms`], but a time that has certainly come.
+pub fn confirmed_ms() -> u64 {
+    match SIMULATED.get() {
+        Some(runtime) => runtime.confirmed_ms().unwrap_or_else(now_ms),
+        None => CLOCK.confirmed_ms(),
+    }
+}
+
+/// The present time. While that is unconfirmed, also the earliest and the latest time that it is if the clock is wrong.
+pub fn possible_times_ms() -> impl Iterator<Item = u64> {
+    let known_ms = (!is_time_confirmed()).then(confirmed_ms).into_iter();
+    let others = known_ms.flat_map(|it| [it, it + crate::clock::NOTE_INTERVAL_MS]);
+    std::iter::once(now_ms()).chain(others)
+}
+
+/// Paces the attempts of a write that conflicts with others.
+pub struct Conflicts {
+    first: Instant,
+    count: u32,
+}
+
+impl Conflicts {
+    /// Longer than an election, during which a replica does not learn what it conflicts with.
+    const RETRIED_FOR: Duration = Duration::from_secs(10);
+
+    pub fn none() -> Self {
+        Conflicts {
+            first: Instant::now(),
+            count: 0,
+        }
+    }
+
+    /// Waits before the next attempt. Returns false if there is to be none.
+    pub async fn retry(&mut self) -> bool {
+        self.count += 1;
+        match self.count {
+            1 => self.first = Instant::now(),
+            2..5 => {}
+            // A random pause keeps writers from meeting again and again.
+            _ => sleep(Duration::from_millis(random() % u64::from(5 * self.count))).await,
+        }
+        self.first.elapsed() < Self::RETRIED_FOR
+    }
 }
 
 pub async fn sleep(duration: Duration) {

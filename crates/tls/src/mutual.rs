@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use raft_ids::NodeId;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, ServerConfig};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
@@ -138,14 +139,20 @@ impl Mutual {
 
     /// A connector for gRPC, to whoever shows this name.
     pub fn connector(&self, name: Name) -> Result<Connector, TlsError> {
-        let dns = name.dns(&self.cluster);
-        let name = ServerName::try_from(dns.clone());
-        let name = name.map_err(|error| TlsError {
+        // A node may show its predecessor's certificate, so its ID is checked after the handshake.
+        let dns = match name {
+            Name::Node(_) => Name::AnyNode.dns(&self.cluster),
+            name => name.dns(&self.cluster),
+        };
+        let server_name = ServerName::try_from(dns.clone());
+        let server_name = server_name.map_err(|error| TlsError {
             file: dns,
             reason: error.to_string(),
         })?;
         Ok(Connector {
+            server_name,
             name,
+            cluster: self.cluster.as_str().into(),
             configs: self.configs.clone(),
             pinned: None,
         })
@@ -293,7 +300,9 @@ impl Configs {
 /// Connects to whoever shows one name.
 #[derive(Clone)]
 pub struct Connector {
-    name: ServerName<'static>,
+    server_name: ServerName<'static>,
+    name: Name,
+    cluster: Arc<str>,
     configs: Arc<Reloaded<Configs>>,
     pinned: Option<Pinned>,
 }
@@ -311,6 +320,11 @@ impl Pinned {
         self.first
             .get()
             .is_some_and(|peer| peer.is(name, &self.cluster))
+    }
+
+    /// See [`Peer::node_id`].
+    pub fn node_id(&self) -> Option<u64> {
+        self.first.get()?.node_id(&self.cluster)
     }
 
     fn check(&self, shown: &Peer) -> io::Result<()> {
@@ -332,7 +346,7 @@ impl Service<http::Uri> for Connector {
 
     fn call(&mut self, to: http::Uri) -> Self::Future {
         let connector = TlsConnector::from(self.configs.current().client.clone());
-        let (name, pinned) = (self.name.clone(), self.pinned.clone());
+        let this = self.clone();
         Box::pin(async move {
             let address = to
                 .authority()
@@ -341,12 +355,20 @@ impl Service<http::Uri> for Connector {
             let connecting = async {
                 let stream = TcpStream::connect(address).await?;
                 stream.set_nodelay(true)?;
-                connector.connect(name, stream).await
+                connector.connect(this.server_name, stream).await
             };
             let connected = tokio::time::timeout(CONNECT, connecting).await;
             let stream = connected.map_err(io::Error::from)??;
-            if let Some(pinned) = pinned {
-                pinned.check(&Peer::of(stream.get_ref().1.peer_certificates()))?;
+
+            let shown = Peer::of(stream.get_ref().1.peer_certificates());
+            if !shown.is(this.name, &this.cluster) {
+                let name = this.name.dns(&this.cluster);
+                return Err(io::Error::other(format!(
+                    "certificate not valid for name {name}"
+                )));
+            }
+            if let Some(pinned) = this.pinned {
+                pinned.check(&shown)?;
             }
             Ok(TokioIo::new(stream))
         })
@@ -375,12 +397,20 @@ impl Peer {
                 .next()?
                 .parse()
                 .ok()?;
-            (id > 0 && self.is(Name::Node(id), cluster)).then_some(id)
+            (id > 0 && self.names(Name::Node(id), cluster)).then_some(id)
         })
     }
 
-    /// Does its certificate say that it is this?
+    /// Whether its certificate is valid for this holder. That of a node is also valid for the node's successors.
     pub fn is(&self, name: Name, cluster: &str) -> bool {
+        let is_successor = |id| {
+            let first = self.node_id(cluster);
+            first.is_some_and(|first| NodeId(id).descends_from(NodeId(first)))
+        };
+        self.names(name, cluster) || matches!(name, Name::Node(id) if is_successor(id))
+    }
+
+    fn names(&self, name: Name, cluster: &str) -> bool {
         let Some(certificate) = &self.0 else {
             return false;
         };

@@ -76,9 +76,10 @@ cluster:
   # One zone for all nodes, or the pod label that holds each node's zone.
   zone: ""
   zoneLabel: ""
-  # How often each pod has lost its volume, such as {"2": 1}. The node ID is the ordinal plus 100 for each time.
+  # Gives a pod that `muster cluster remove` has removed a new identity, such as {"4": 1}. Its node ID is the ordinal plus 100
+  # times this number. A pod that has only lost its volume needs no entry.
   replacements: {}
-  # After nodes join, run a Job that moves replicas to them and removes the nodes that they replace.
+  # After nodes join, run a Job that moves replicas to them.
   rebalance: true
   # How long a node must be ready before the next one restarts. Keep it above the time for which DNS answers are cached.
   minReadySeconds: 35

@@ -257,7 +257,10 @@ impl Cluster {
     /// restored cluster, which the removed node could make too.
     fn check_members(&self, route: &NodeRoute, node: u64) -> Result<(), Disconnect> {
         let table = self.table.load();
-        let removed = route.nodes(node).find(|node| table.is_gone(*node));
+        // A removed node could also pose as its own successor, which the others would have announced.
+        let predecessor = route.certified_id().filter(|_| !table.knows(node));
+        let mut nodes = route.nodes(node).chain(predecessor);
+        let removed = nodes.find(|node| table.is_gone(*node));
         removed.map(Disconnect::NodeRemoved).map_or(Ok(()), Err)
     }
 

@@ -71,6 +71,14 @@ impl NodeRoute {
         }
     }
 
+    /// The ID in the certificate of a node that is reached directly.
+    pub fn certified_id(&self) -> Option<u64> {
+        self.certificate
+            .as_ref()
+            .filter(|_| !self.is_relayed())?
+            .node_id()
+    }
+
     /// The nodes that messages from `node` pass through: the relay, if any, and then that node.
     pub fn nodes(&self, node: u64) -> impl Iterator<Item = u64> {
         self.relay.iter().map(|relay| relay.via).chain([node])

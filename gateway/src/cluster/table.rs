@@ -108,6 +108,10 @@ impl Table {
         nodes.find(|(_, at)| *at == address).map(|(node, _)| *node)
     }
 
+    pub fn knows(&self, node: u64) -> bool {
+        self.addresses.contains_key(&node)
+    }
+
     pub fn is_gone(&self, node: u64) -> bool {
         self.gone.contains(&node)
     }

@@ -1,7 +1,7 @@
 //! Why membership refuses a request, and how that is sent to another node.
 
 use partition::chain;
-use partition::ledger::{ProposeError, ReadError};
+use partition::ledger::{Fatal, ProposeError, ReadError};
 use raft_ids::NodeId;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
@@ -20,7 +20,7 @@ pub enum ChangeError {
     NotLeader,
     #[error("node {} is stopping or unreachable", .0.0)]
     TargetUnavailable(NodeId),
-    /// The target of a leadership transfer lacks entries.
+    /// The target of a leadership transfer, or a new voter, is not ready.
     #[error("{0}")]
     Behind(String),
     #[error("node {} has not caught up within {seconds} s", .node.0)]
@@ -70,9 +70,9 @@ impl From<Status> for ChangeError {
 /// Why a node cannot join, take part or be removed.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
-    #[error("node {id} has had another data directory: its Raft votes and log are lost, so this node ID cannot be reused. Remove it with `muster cluster remove {id}`, and start this node with an empty data directory and --join instead of --id", id = .0.0)]
+    #[error("node {id} has had another data directory: its Raft votes and log are lost, so this node ID cannot be reused. Start this node with an empty data directory, and it joins under a new ID. If it still cannot, run `muster cluster remove {id}` and use --join instead of --id", id = .0.0)]
     DiskReplaced(NodeId),
-    #[error("node {} was removed from the cluster permanently, and the other nodes refuse it: stop it. To reuse the machine, start it with an empty data directory and --join", .0.0)]
+    #[error("node {} was removed from the cluster permanently, and the other nodes refuse it: stop it. To reuse the machine, start it with an empty data directory, --join and, if you use certificates, a new one", .0.0)]
     Removed(NodeId),
     #[error("--peer-cert does not name an unused node ID: issue a certificate with `muster certs issue --node {}`", .0.0)]
     Uncertified(NodeId),
@@ -80,8 +80,16 @@ pub enum RegistryError {
     Unknown(NodeId),
     #[error("node {} has left the cluster already", .0.0)]
     AlreadyLeft(NodeId),
+    #[error("node {} has come back with an empty disk as node {new}: remove node {new} to retire that host, or else nothing", .0.0, new = .1.0)]
+    Renumbered(NodeId, NodeId),
     #[error("node {} is the last one: add another one first", .0.0)]
     LastNode(NodeId),
+    #[error("node {} is not replaced while one of its groups has no quorum: bring back its disk, or the other nodes", .0.0)]
+    StillNeeded(NodeId),
+    #[error("node {} is not replaced while repair is held: run `muster cluster resume-repair`", .0.0)]
+    RepairHeld(NodeId),
+    #[error(transparent)]
+    Unreadable(#[from] Fatal),
     #[error("other nodes are registering at the same time: try again")]
     Contended,
     #[error(transparent)]
@@ -103,7 +111,9 @@ impl From<RegistryError> for Status {
         let code = match error {
             RegistryError::Unknown(_) => Code::NotFound,
             RegistryError::Malformed(_) => Code::InvalidArgument,
-            RegistryError::Contended => Code::Aborted,
+            RegistryError::Contended
+            | RegistryError::StillNeeded(_)
+            | RegistryError::RepairHeld(_) => Code::Aborted,
             RegistryError::Read(_) | RegistryError::Storage(_) => Code::Unavailable,
             _ => Code::FailedPrecondition,
         };

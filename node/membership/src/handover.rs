@@ -33,6 +33,12 @@ pub async fn change_as_leader(
     group: GroupId,
     change: Change,
 ) -> Result<(), ChangeError> {
+    if let Change::SetVoters(voters) = &change
+        && let Some(state) = led_here(peers).find(|it| it.group == group.0)
+    {
+        check_voters(&state, &voters.nodes)?;
+    }
+
     let _announcement;
     if let Change::MoveLeader(target) = change {
         let target = NodeId(target);
@@ -42,6 +48,25 @@ pub async fn change_as_leader(
         }
     }
     peers.change(peers.id(), group, change).await
+}
+
+/// Refuses voters that could cost the group its quorum. Whoever chose them may have seen the group long ago.
+fn check_voters(leader: &GroupDescription, voters: &[u64]) -> Result<(), ChangeError> {
+    let state = observe::group_state(leader);
+    let is_ready = |id: &NodeId| state.voters.contains(id) || state.caught_up.contains(id);
+    if let Some(NodeId(late)) = voters.iter().copied().map(NodeId).find(|id| !is_ready(id)) {
+        return Err(ChangeError::Behind(format!(
+            "node {late} is silent, or has not caught up"
+        )));
+    }
+
+    let is_heard = |id: &&u64| **id == leader.leader || !leader.unheard.contains(id);
+    match voters.iter().filter(is_heard).count() > voters.len() / 2 {
+        true => Ok(()),
+        false => Err(ChangeError::Behind(
+            "most of the new voters are silent".to_owned(),
+        )),
+    }
 }
 
 /// Gives up all leadership before this node stops. Its status must already say `stops`.
@@ -105,4 +130,25 @@ async fn transfer_all(peers: &dyn Peers, may_lead: impl Fn(NodeId) -> bool + Cop
         0
     };
     join_all(led_here(peers).map(transfer)).await.iter().sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_gives_no_vote_to_a_silent_learner_and_keeps_a_majority_that_responds() {
+        let leader = GroupDescription {
+            leader: 1,
+            voters: vec![1, 2, 3],
+            learners: vec![4, 5, 6],
+            caught_up: vec![1, 2, 3, 4, 5],
+            unheard: vec![3, 5],
+            ..GroupDescription::default()
+        };
+        let accepts = |voters: &[u64]| check_voters(&leader, voters).is_ok();
+
+        assert!(accepts(&[1, 2, 4]) && accepts(&[1, 3, 4]));
+        assert!(!accepts(&[1, 2, 5]) && !accepts(&[1, 2, 6]) && !accepts(&[1, 3]));
+    }
 }

@@ -21,6 +21,8 @@ pub struct Observed {
     pub status: Option<NodeDescription>,
     /// An operator has removed the node, but it still has replicas.
     pub removed: bool,
+    /// It has been silent for too long, or has been replaced.
+    pub lost: bool,
 }
 
 impl Observed {
@@ -34,6 +36,7 @@ impl Observed {
         NodeState {
             reachable: status.is_some(),
             removed: self.removed,
+            lost: self.lost,
             draining: status.is_some_and(|it| it.stops || why_unfit(it).is_some()),
             is_cold: status.is_some_and(|it| it.running_ms < COLD_MS),
         }
@@ -49,15 +52,22 @@ pub async fn nodes(peers: &dyn Peers) -> Vec<Observed> {
             _ if id == peers.id() => Some(peers.status()),
             _ => peers.status_of(id).await,
         };
+        let is_replaced = record.as_ref().is_some_and(|it| it.value.replaced_by != 0);
         Some(Observed {
             id,
             address,
+            lost: status.is_none() && (is_replaced || peers.contacts().is_lost(id)),
             status,
             removed: record.is_some_and(|record| record.value.removed),
         })
     };
     let all = join_all(peers.addresses().into_iter().map(observe)).await;
     let mut nodes: Vec<Observed> = all.into_iter().flatten().collect();
+    if is_leader_unreachable(&nodes) {
+        let statuses = nodes.iter_mut().flat_map(|node| &mut node.status);
+        statuses.for_each(|it| it.deaf = false);
+    }
+
     let members = members(&nodes);
     nodes.retain(|node| !node.removed || members.contains(&node.id.0));
     nodes
@@ -68,6 +78,13 @@ pub fn control_voters(peers: &dyn Peers) -> Vec<u64> {
     let mut groups = peers.status().groups.into_iter();
     let control = groups.find(|it| it.group == CONTROL.0);
     control.unwrap_or_default().voters
+}
+
+/// Whether the control leader says that it cannot be called. The others are then not to blame for failing to reach it.
+fn is_leader_unreachable(nodes: &[Observed]) -> bool {
+    let leader = leader_of(nodes, CONTROL).map(|it| it.leader);
+    let mut statuses = nodes.iter().flat_map(|node| &node.status);
+    statuses.any(|it| Some(it.node) == leader && it.unreachable)
 }
 
 /// Every reported replica, and whether it is its group's leader.
@@ -85,26 +102,31 @@ fn members(nodes: &[Observed]) -> BTreeSet<u64> {
     members.flatten().copied().collect()
 }
 
-/// Of the replicas that claim to lead a group, the one with the highest term.
+/// Of the replicas that claim to lead a group, the newest. One term can have several leaders, in the order of their IDs.
 pub(crate) fn leader_of(nodes: &[Observed], group: GroupId) -> Option<&GroupDescription> {
     let leaders = replicas(nodes).filter(|(it, leads)| *leads && it.group == group.0);
-    leaders.map(|(it, _)| it).max_by_key(|it| it.term)
+    leaders
+        .map(|(it, _)| it)
+        .max_by_key(|it| (it.term, it.leader))
 }
 
-/// Whether a group's leader, in the replica's `term` or a later one, no longer lists `node`. Raft does not tell a
+/// Whether a group's leader, the one that `replica` follows or a later one, no longer lists `node`. Raft does not tell a
 /// replica that it was removed.
-pub fn has_moved(nodes: &[Observed], group: GroupId, term: u64, node: NodeId) -> bool {
-    leader_of(nodes, group).is_some_and(|it| it.term >= term && !group_state(it).has(node))
+pub fn has_moved(nodes: &[Observed], replica: &GroupDescription, node: NodeId) -> bool {
+    leader_of(nodes, GroupId(replica.group)).is_some_and(|it| {
+        (it.term, it.leader) >= (replica.term, replica.leader) && !group_state(it).has(node)
+    })
 }
 
-fn group_state(leader: &GroupDescription) -> GroupState {
-    let set = |nodes: &[u64]| nodes.iter().copied().map(NodeId).collect();
+pub(crate) fn group_state(leader: &GroupDescription) -> GroupState {
+    let set = |nodes: &[u64]| -> BTreeSet<_> { nodes.iter().copied().map(NodeId).collect() };
     GroupState {
         leader: Some(NodeId(leader.leader)),
         voters: set(&leader.voters),
         unfinished: leader.joint.last().map(|half| set(&half.nodes)),
         learners: set(&leader.learners),
-        caught_up: set(&leader.caught_up),
+        // In a quiet group, a dead member never falls behind.
+        caught_up: &set(&leader.caught_up) - &set(&leader.unheard),
     }
 }
 
@@ -123,10 +145,15 @@ pub fn topology(peers: &dyn Peers, nodes: &[Observed]) -> Topology {
 }
 
 /// Why the node with this status should not lead any group, or `None` if it may.
-pub(crate) fn why_unfit(status: &NodeDescription) -> Option<&'static str> {
+pub fn why_unfit(status: &NodeDescription) -> Option<&'static str> {
     let differs = (status.groups.iter()).any(|group| group.differs.contains(&status.node));
     let reasons = [
         (status.slow, "fsyncs of the log take more than a second"),
+        (status.unreachable, "other nodes cannot call this one"),
+        (
+            status.clock_ahead_ms != 0,
+            "this node's clock differs from the others'",
+        ),
         (status.deaf, "this node cannot reach the control leader"),
         (status.controller_stalled, "the controller is stalled"),
         (differs, "a replica of this node differs from the others"),

@@ -5,11 +5,13 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use partition::client::Partitions;
+use partition::clock::Clock;
 use partition::ledger::Log;
-use proto::cluster::NodeDescription;
 use proto::cluster::change_request::Change;
+use proto::cluster::{HelloReply, NodeDescription};
 use raft_ids::{GroupId, NodeId};
 
+use crate::contacts::Contacts;
 use crate::error::ChangeError;
 
 /// One node's access to itself and to the other nodes.
@@ -20,12 +22,16 @@ pub trait Peers: Send + Sync {
     fn local(&self) -> &Partitions;
     fn control_log(&self) -> &dyn Log;
     fn transfers(&self) -> &Transfers;
+    fn contacts(&self) -> &Contacts;
+    fn clock(&self) -> &Clock;
     /// Every known node with its `host:port`, including this one and initial members that have not registered yet.
     fn addresses(&self) -> BTreeMap<NodeId, String>;
     /// This node's status. It must list the [`Transfers::targets`].
     fn status(&self) -> NodeDescription;
     /// Another node's status, or `None` if it does not respond within a second.
     async fn status_of(&self, node: NodeId) -> Option<NodeDescription>;
+    /// As [`Peers::status_of`], for the light call that a probe makes.
+    async fn hello(&self, node: NodeId) -> Option<HelloReply>;
     /// Changes a group that `node` leads. On this node, that is a call to Raft. Another node passes the request to
     /// `handover::change_as_leader`.
     async fn change(&self, node: NodeId, group: GroupId, change: Change)

@@ -56,6 +56,31 @@ pub fn voters(cluster: &Topology) -> Voters {
     wanted
 }
 
+/// The node that should take over a lost node's vote in a group. It is in the same region, because a region that is cut
+/// off comes back, and the others must not have its votes by then.
+pub(crate) fn spare(cluster: &Topology, group: GroupId, lost: NodeId) -> Option<NodeId> {
+    let state = cluster.groups.get(&group)?;
+    let pool = Pool {
+        cluster,
+        nodes: cluster.staying().collect(),
+        size: state.voters.len(),
+    };
+    let is_spare = |node: &NodeId| {
+        cluster.responds(*node)
+            && cluster.region_of(*node) == cluster.region_of(lost)
+            && (group == CONTROL || cluster.stores_partitions(*node))
+    };
+
+    // A copy that has been started wins, so that the choice holds from one step to the next.
+    let rank = |node: &NodeId| {
+        let load = cluster.groups.values().filter(|it| it.has(*node)).count();
+        let cost = pool.cost_after(group, &state.voters, lost, *node);
+        (!state.has(*node), cost, load, *node)
+    };
+    let spares = pool.nodes.difference(&state.voters).copied();
+    spares.filter(is_spare).min_by_key(rank)
+}
+
 /// Five voters, unless one failure domain would have three of them while three voters could survive the loss of any.
 /// The domains are the regions, or the zones if there is only one region.
 fn control_size(cluster: &Topology, nodes: &BTreeSet<NodeId>) -> usize {
@@ -282,6 +307,7 @@ mod tests {
         for (id, at) in (1..).map(NodeId).zip(nodes) {
             let (region, zone) = at.split_once('/').unwrap();
             let state = NodeState {
+                lost: false,
                 reachable: true,
                 removed: false,
                 draining: false,

@@ -253,21 +253,22 @@ impl fmt::Display for Step {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use proto::store::Placement;
 
     use super::*;
     use crate::topology::{GroupState, NodeState, tests::set};
 
-    const HERE: NodeState = NodeState {
+    pub const HERE: NodeState = NodeState {
         reachable: true,
         removed: false,
+        lost: false,
         draining: false,
         is_cold: false,
     };
 
     /// Three nodes and nine groups, all led by node 1.
-    fn bootstrapped() -> Topology {
+    pub fn bootstrapped() -> Topology {
         let group = GroupState {
             leader: Some(NodeId(1)),
             voters: set(&[1, 2, 3]),
@@ -281,7 +282,7 @@ mod tests {
     }
 
     /// Does one step, as the groups would.
-    fn perform(cluster: &mut Topology, step: &Step) {
+    pub fn perform(cluster: &mut Topology, step: &Step) {
         let state = cluster.groups.get_mut(&step.group()).unwrap();
         match step {
             Step::AddLearner { node, .. } => assert!(state.learners.insert(*node)),
@@ -334,7 +335,7 @@ mod tests {
             .count()
     }
 
-    fn votes(cluster: &Topology, node: u64) -> usize {
+    pub fn votes(cluster: &Topology, node: u64) -> usize {
         cluster
             .groups
             .iter()
@@ -428,10 +429,9 @@ mod tests {
         cluster.nodes.insert(
             NodeId(2),
             NodeState {
-                is_cold: false,
                 reachable: false,
                 removed: true,
-                draining: false,
+                ..HERE
             },
         );
         let cluster = applied(cluster);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use partition::chain;
+use partition::ledger::{act, entry};
 use partition::runtime::{Instant, sleep};
 use proto::cluster::Voters;
 use proto::cluster::change_request::Change;
@@ -10,10 +11,10 @@ use raft_ids::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::ChangeError;
-use crate::observe::{self, Observed, leader_of};
+use crate::observe::{self, Observed, group_state, leader_of};
 use crate::peers::Peers;
 use crate::plan::{self, Step};
-use crate::{handover, regions, registry};
+use crate::{handover, regions, registry, repair};
 
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -57,7 +58,7 @@ async fn catch_up(peers: &dyn Peers, group: GroupId, node: NodeId) -> Result<(),
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     while Instant::now() < deadline {
         let nodes = observe::nodes(peers).await;
-        if leader_of(&nodes, group).is_some_and(|leader| leader.caught_up.contains(&node.0)) {
+        if leader_of(&nodes, group).is_some_and(|it| group_state(it).caught_up.contains(&node)) {
             return Ok(());
         }
         sleep(POLL_INTERVAL).await;
@@ -71,9 +72,9 @@ pub async fn run(peers: &dyn Peers, stop: CancellationToken) {
     let mut pause = RECONCILE_INTERVAL;
     while stop.run_until_cancelled(sleep(pause)).await.is_some() {
         pause = match pass(peers).await {
-            // A region's nodes join together, and none of them can serve until it has the control group.
-            Some(Step::AddLearner { .. }) => POLL_INTERVAL,
-            _ => RECONCILE_INTERVAL,
+            // Only the balancing of leaders can wait. A new node cannot serve, and a group lacks a replica, until the rest is done.
+            None | Some(Step::MoveLeader { .. }) => RECONCILE_INTERVAL,
+            Some(_) => POLL_INTERVAL,
         };
     }
 }
@@ -95,11 +96,38 @@ pub async fn pass(peers: &dyn Peers) -> Option<Step> {
     if nodes.iter().any(Observed::is_applying_plan) {
         return None;
     }
-    let step = plan::automatic_step(&topology)?;
+
+    let is_held = repair::hold(peers.control_log()).map_or(true, |it| it.is_some());
+    let repair = repair::step(&topology).filter(|_| !is_held);
+    // A deposed leader may not have heard of a hold.
+    if repair.is_some() {
+        peers.control_log().linearize().await.ok()?;
+    }
+    let upkeep = plan::automatic_step(&topology);
+    let is_urgent = |step: &&Step| !matches!(step, Step::MoveLeader { .. });
+    let urgent = upkeep.as_ref().filter(is_urgent);
+    let step = urgent.or(repair.as_ref()).or(upkeep.as_ref())?.clone();
+
     if let Err(error) = execute(peers, &step).await {
         tracing::debug!(%step, %error, "a placement step failed; will retry");
         return None;
     }
     tracing::info!(%step, "completed a placement step");
+
+    if repair.as_ref() == Some(&step) && matches!(step, Step::SetVoters { .. }) {
+        let event = act(
+            "controller",
+            "cluster.repair",
+            "cluster".to_owned(),
+            step.to_string(),
+        );
+        if let Err(error) = peers
+            .control_log()
+            .propose(entry(vec![], vec![event]))
+            .await
+        {
+            tracing::warn!(%step, error = chain(&error), "cannot record a repair in the audit log");
+        }
+    }
     Some(step)
 }

@@ -1,6 +1,6 @@
 //! The nodes' records in the control group.
 //!
-//! A node ID belongs to one data directory and is never reused. An operator marks a node as `removed`. It then keeps
+//! A node ID belongs to one data directory and is never reused. An operator or its successor marks a node as `removed`. It then keeps
 //! running until its replicas have moved, and becomes `gone`, after which its peers refuse it.
 
 use std::time::Duration;
@@ -17,8 +17,8 @@ use state::layout::Layout;
 use crate::error::RegistryError;
 use crate::observe::control_voters;
 use crate::peers::Peers;
-use crate::settings;
 use crate::topology::{GroupState, Topology};
+use crate::{settings, succession};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -27,26 +27,56 @@ const ATTEMPTS_MAX: usize = 10;
 
 /// Stores a node's address and settings, and assigns it an ID if it has none.
 ///
-/// A new node gets `preferred`, the ID in its certificate, unless that is taken. `is_certified` says whether its
-/// certificate is valid for an ID.
+/// A new node gets `certified`, the ID in its certificate, unless that is taken. One that replaces a lost disk gets a
+/// successor of the old ID. `is_certified` says whether its certificate is valid for an ID.
 pub async fn register(
     peers: &dyn Peers,
     request: &RegisterRequest,
-    preferred: Option<NodeId>,
+    certified: Option<NodeId>,
     is_certified: impl Fn(NodeId) -> bool + Send + Sync,
 ) -> Result<NodeId, RegistryError> {
     let (local, caller) = (peers.local(), request.caller.clone().unwrap_or_default());
+    let former = (request.former_id != 0).then_some(NodeId(request.former_id));
     for _ in 0..ATTEMPTS_MAX {
+        let mut predecessor = None;
+        if caller.from == 0 {
+            peers.control_log().sync().await?;
+            if id_of_disk(&local.control.read(), &caller.from_disk).is_none() {
+                predecessor =
+                    succession::predecessor(peers, certified.or(former), &request.address).await?;
+            }
+        }
+
         let (voters, layout) = (control_voters(peers).into_iter(), local.layout());
         let known = peers.addresses().into_keys().chain(voters.map(NodeId));
         let (id, entry) = {
             let documents = local.control.read();
+            let heirs = predecessor.into_iter().flat_map(NodeId::successors);
             let id = match caller.from {
-                0 => assign_id(&documents, known.collect(), &caller.from_disk, preferred),
+                0 => assign_id(
+                    &documents,
+                    known.collect(),
+                    &caller.from_disk,
+                    certified.into_iter().chain(heirs),
+                ),
                 id => NodeId(id),
             };
+            // It would go on starting with an --id that is not its own.
+            if let Some(former) = former.filter(|it| !id.descends_from(*it)) {
+                admit(&documents, former, &caller.from_disk)?;
+            }
             admit(&documents, id, &caller.from_disk)?;
-            (id, registration(&documents, &layout, id, request)?)
+
+            let mut entry = registration(&documents, &layout, id, request)?;
+            if let Some(predecessor) = predecessor {
+                replace(&mut entry, &documents, predecessor, id)?;
+            }
+            // Without a predecessor, the next free ID may only look like a successor.
+            let is_new = !documents.nodes.contains_key(&id.0);
+            if is_new && predecessor.is_none() && certified.is_some_and(|it| it != id) {
+                return Err(RegistryError::Uncertified(id));
+            }
+            (id, entry)
         };
         if !is_certified(id) {
             return Err(RegistryError::Uncertified(id));
@@ -77,19 +107,48 @@ pub async fn register_self(peers: &dyn Peers, own: RegisterRequest) -> Result<()
     }
 }
 
-/// A disk that asks again, because it lost the response, gets the same ID.
+fn id_of_disk(documents: &Documents, disk: &[u8]) -> Option<NodeId> {
+    let known = documents.nodes.values().find(|it| it.value.disk == disk)?;
+    Some(NodeId(known.value.id))
+}
+
+/// The first unused ID of `preferred`, or else the next. A disk that asks again, because it lost the response, gets the same ID.
 fn assign_id(
     documents: &Documents,
     mut used: Vec<NodeId>,
     disk: &[u8],
-    preferred: Option<NodeId>,
+    preferred: impl IntoIterator<Item = NodeId>,
 ) -> NodeId {
-    if let Some(known) = documents.nodes.values().find(|it| it.value.disk == disk) {
-        return NodeId(known.value.id);
+    if let Some(known) = id_of_disk(documents, disk) {
+        return known;
     }
     used.extend(documents.nodes.keys().copied().map(NodeId));
     let next = NodeId(used.iter().max().map_or(1, |id| id.0.saturating_add(1)));
-    preferred.filter(|id| !used.contains(id)).unwrap_or(next)
+    preferred
+        .into_iter()
+        .find(|id| !used.contains(id))
+        .unwrap_or(next)
+}
+
+/// Removes a node in the entry in which its successor joins.
+fn replace(
+    entry: &mut Entry,
+    documents: &Documents,
+    old: NodeId,
+    new: NodeId,
+) -> Result<(), RegistryError> {
+    let known = documents.nodes.get(&old.0).filter(|it| !it.value.removed);
+    let record = ClusterNode {
+        removed: true,
+        replaced_by: new.0,
+        ..ClusterNode::clone(&known.ok_or(RegistryError::Contended)?.value)
+    };
+    let (actor, detail) = (
+        format!("node-{}", new.0),
+        "it has come back with an empty disk",
+    );
+    stage(entry, documents, &record, &actor, "node.remove", detail);
+    Ok(())
 }
 
 /// Checks that a node may take part. One without a record has just joined. A removed one is admitted until it is gone,
@@ -188,6 +247,12 @@ pub fn removal(
     reason: &str,
 ) -> Result<Option<Entry>, RegistryError> {
     let mut record = match documents.nodes.get(&id.0) {
+        // The successor has the same host and certificate, which the operator may want to lock out.
+        _ if let Some(heir) = succession::heir(documents, id) => {
+            return Err(RegistryError::Renumbered(id, heir));
+        }
+        // An operator who replaces a node by hand may be slower than the new node.
+        Some(known) if known.value.replaced_by != 0 => return Ok(None),
         Some(known) if known.value.gone => return Err(RegistryError::AlreadyLeft(id)),
         Some(known) if known.value.removed => return Ok(None),
         Some(known) => ClusterNode::clone(&known.value),

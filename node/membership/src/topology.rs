@@ -18,6 +18,8 @@ pub struct NodeState {
     pub reachable: bool,
     /// The node has been removed, and all its replicas must move.
     pub removed: bool,
+    /// The node is not expected back, so its votes move by themselves.
+    pub lost: bool,
     /// The node should not lead, for example because it is shutting down or its disk is slow.
     pub draining: bool,
     /// The node has started so recently that it lacks the usage and errors that the others hold in memory.
@@ -34,7 +36,7 @@ pub struct GroupState {
     /// The new voters of an unfinished change. Until it completes, the old voters must also form a quorum.
     pub unfinished: Option<BTreeSet<NodeId>>,
     pub learners: BTreeSet<NodeId>,
-    /// Learners that are close enough to the leader to become voters.
+    /// Learners that respond, and are close enough to the leader to become voters.
     pub caught_up: BTreeSet<NodeId>,
 }
 
@@ -64,6 +66,10 @@ impl Topology {
         self.nodes.get(&node).is_some_and(|state| state.reachable)
     }
 
+    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|state| state.lost)
+    }
+
     pub fn region_of(&self, node: NodeId) -> &str {
         let named = self.placements.get(&node).map_or("", |p| &p.region);
         self.layout.resolve(named)
@@ -79,12 +85,23 @@ impl Topology {
             .range(group_of(0)..)
             .any(|(group, state)| match state.leader {
                 Some(_) => state.has(node),
-                None => {
-                    let region = self.layout.region_of(group.0 as usize - 1);
-                    self.stores_partitions(node)
-                        && region.is_some_and(|region| region.name == self.region_of(node))
-                }
+                None => self.may_store(node, *group),
             })
+    }
+
+    /// Whether a group without a leader may have a replica on the node.
+    pub(crate) fn may_be_needed(&self, node: NodeId) -> bool {
+        let mut leaderless = self.groups.iter().filter(|(_, it)| it.leader.is_none());
+        leaderless.any(|(group, _)| self.may_store(node, *group))
+    }
+
+    pub(crate) fn may_store(&self, node: NodeId, group: GroupId) -> bool {
+        let is_near = |partition| {
+            let region = self.layout.region_of(partition);
+            region.is_some_and(|region| region.name == self.region_of(node))
+        };
+        let partition = (group.0 as usize).checked_sub(1);
+        partition.is_none_or(|it| self.stores_partitions(node) && is_near(it))
     }
 
     pub fn may_lead(&self, node: NodeId) -> bool {

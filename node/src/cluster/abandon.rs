@@ -93,6 +93,7 @@ mod tests {
                 Some((1, node.encode_to_vec())),
             );
             let state = membership::NodeState {
+                lost: false,
                 is_cold: false,
                 reachable: id == 2,
                 removed: false,

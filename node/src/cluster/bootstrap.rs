@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use itertools::Itertools;
-use membership::RegistryError;
 use raft::NodeId;
 use tonic::Code;
 
@@ -18,25 +17,59 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// The members of a running cluster call each of their peers several times within this time.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Waits until every other initial member has confirmed that it knows no other disk under this node's ID.
+/// What an initial member with an empty data directory is to do.
+pub enum Start {
+    Bootstrap,
+    /// The cluster knows it with another disk, so it has to join as a new member, through one of these addresses.
+    Rejoin(Vec<String>),
+}
+
+/// Waits until every other initial member has confirmed that it knows no other disk under this node's ID, or one knows one.
 ///
 /// A sole initial member has no peer to ask, so it waits for calls from nodes that joined it earlier.
-pub async fn may_bootstrap(cluster: &Cluster) -> Result<(), RegistryError> {
+pub async fn bootstrap_or_rejoin(cluster: &Cluster) -> Start {
     let own = &cluster.config;
     let mut pending: BTreeSet<NodeId> = own.founders.keys().copied().collect();
     pending.remove(&own.node);
+    let rejoin = || {
+        let others = own.founders.iter().filter(|(id, _)| **id != own.node);
+        let caller = cluster
+            .contacted_from
+            .lock()
+            .clone()
+            .filter(|it| !it.is_empty());
+        Start::Rejoin(
+            others
+                .map(|(_, at)| at.clone())
+                .chain(caller)
+                .unique()
+                .collect(),
+        )
+    };
+
     if pending.is_empty() {
         tokio::time::sleep(CONTACT_TIMEOUT).await;
         if cluster.was_contacted.load(Ordering::Relaxed) {
-            return Err(RegistryError::DiskReplaced(own.node));
+            return rejoin();
         }
     }
     let (mut is_logged, refusals) = (false, LogOnce::default());
     loop {
         for id in pending.clone() {
-            match cluster.hello(id).await.map(|reply| reply.caller_disk) {
-                Ok(disk) if disk.is_empty() || disk[..] == own.disk => _ = pending.remove(&id),
-                Ok(_) => return Err(RegistryError::DiskReplaced(own.node)),
+            // That member may have been replaced by a successor meanwhile.
+            match cluster.hello(id, NodeId(0)).await {
+                Ok(it) if !it.caller_disk.is_empty() && it.caller_disk[..] != own.disk => {
+                    return rejoin();
+                }
+                Ok(it) if NodeId(it.node).descends_from(id) => _ = pending.remove(&id),
+                Ok(it) => {
+                    if refusals.is_new(id.0, &it.node.to_string()) {
+                        tracing::warn!(
+                            "n{} answers at the address of initial member {id}: check --founders",
+                            it.node
+                        );
+                    }
+                }
                 Err(status) => {
                     let refused = status.message();
                     if status.code() == Code::PermissionDenied && refusals.is_new(id.0, refused) {
@@ -49,7 +82,7 @@ pub async fn may_bootstrap(cluster: &Cluster) -> Result<(), RegistryError> {
             }
         }
         if pending.is_empty() {
-            return Ok(());
+            return Start::Bootstrap;
         }
         if !std::mem::replace(&mut is_logged, true) {
             tracing::info!(

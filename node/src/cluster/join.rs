@@ -11,6 +11,7 @@ use tonic::Code::{Aborted, Cancelled, DeadlineExceeded, Unavailable};
 use tonic::Status;
 use tonic::transport::Endpoint;
 
+use crate::peers::LogOnce;
 use crate::peers::raft::client;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,10 +25,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub struct JoinError(Vec<(String, Status)>);
 
 /// Registers at the first address that accepts. Retries while the cluster is unreachable or has no leader, which is safe
-/// because a disk always gets the same ID.
+/// because a disk always gets the same ID. A cluster that tells it to wait is asked for as long as that takes.
 pub async fn join(
     cluster: &str,
-    disk: [u8; 16],
+    (disk, former_id): ([u8; 16], Option<u64>),
     (own_address, placement): (&str, &Placement),
     addresses: &[String],
     certificates: Option<&tls::Mutual>,
@@ -36,6 +37,7 @@ pub async fn join(
         // The node registers again, with its flags, once it runs.
         requires_tokens: false,
         settings: Default::default(),
+        former_id: former_id.unwrap_or(0),
         caller: Some(Caller {
             cluster: cluster.to_owned(),
             from_disk: disk.to_vec().into(),
@@ -47,7 +49,7 @@ pub async fn join(
         placement: Some(placement.encode_to_vec().into()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let began = tokio::time::Instant::now();
+    let (began, logged) = (tokio::time::Instant::now(), LogOnce::default());
     loop {
         let mut error = JoinError(vec![]);
         for address in addresses {
@@ -58,11 +60,14 @@ pub async fn join(
         }
         let transient = [Unavailable, Aborted, DeadlineExceeded, Cancelled];
         let may_retry = error.0.iter().all(|(_, it)| transient.contains(&it.code()));
-        if !may_retry || began.elapsed() > JOIN_TIMEOUT {
+        let must_wait = error.0.iter().any(|(_, it)| it.code() == Aborted);
+        if !must_wait && (!may_retry || began.elapsed() > JOIN_TIMEOUT) {
             return Err(error);
         }
         let why = error.to_string();
-        tracing::warn!(why, "cannot join the cluster yet; will retry");
+        if logged.is_new(0, &why) {
+            tracing::warn!(why, "cannot join the cluster yet; will retry");
+        }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use membership::contacts::Contacts;
 use membership::{ChangeError, Peers, Transfers};
 use partition::client::Partitions;
+use partition::clock::{CLOCK, Clock};
 use partition::ledger::Log;
-use proto::cluster::NodeDescription;
 use proto::cluster::change_request::Change;
+use proto::cluster::{HelloReply, NodeDescription};
 use raft::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
@@ -31,6 +33,14 @@ impl Peers for Node {
 
     fn transfers(&self) -> &Transfers {
         &self.transfers
+    }
+
+    fn contacts(&self) -> &Contacts {
+        &self.contacts
+    }
+
+    fn clock(&self) -> &Clock {
+        &CLOCK
     }
 
     fn addresses(&self) -> BTreeMap<NodeId, String> {
@@ -69,6 +79,9 @@ impl Peers for Node {
             supports_retention: true,
             arranging: self.applying_plan.available_permits() == 0,
             deaf: self.has_lost_control_leader(),
+            unreachable: self.is_unreachable(),
+            clock_ahead_ms: CLOCK.ahead_ms(),
+            clock_jump_ms: CLOCK.jump_ms(),
         }
     }
 
@@ -78,6 +91,10 @@ impl Peers for Node {
             .lock()
             .insert(node, status.expiring_certificates.clone());
         Some(status)
+    }
+
+    async fn hello(&self, node: NodeId) -> Option<HelloReply> {
+        self.cluster.as_ref()?.hello(node, node).await.ok()
     }
 
     async fn change(&self, node: NodeId, id: GroupId, change: Change) -> Result<(), ChangeError> {

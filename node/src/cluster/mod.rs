@@ -10,8 +10,10 @@ pub mod lost_members;
 mod member;
 mod partition_service;
 mod peer_service;
+pub mod status;
+pub mod warnings;
 
-pub use bootstrap::may_bootstrap;
+pub use bootstrap::{Start, bootstrap_or_rejoin};
 pub use identity::{Identity, IdentityError};
 pub use join::{JoinError, join};
 pub(crate) use member::follow_addresses;

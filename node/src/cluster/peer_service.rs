@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use membership::{Peers, handover, registry};
+use membership::{Peers, RegistryError, handover, registry, succession};
+use partition::clock::CLOCK;
 use partition::control::Documents;
 use partition::{Count, Partition, chain};
 use proto::cluster::partition_service_server::PartitionServiceServer;
@@ -78,8 +79,19 @@ impl PeerService {
                 .get(&by.0)
                 .is_some_and(|known| known.value.gone)
         };
-        self.cluster.accepts_identity(peer, tls::Name::Node(by.0))
-            && !self.node.get().is_some_and(is_gone)
+        self.is_node(peer, by) && !self.node.get().is_some_and(is_gone)
+    }
+
+    /// Whether the peer's certificate proves that it is this node. Always true without TLS.
+    fn is_node(&self, peer: &tls::Peer, id: NodeId) -> bool {
+        let certified = peer.node_id(&self.cluster.config.name).map(NodeId);
+        match (certified, self.node.get()) {
+            (Some(certified), _) if certified == id => true,
+            (Some(certified), Some(node)) if id.descends_from(certified) => {
+                succession::may_act_as(&node.control.read(), certified, id)
+            }
+            _ => self.cluster.accepts_identity(peer, tls::Name::Node(id.0)),
+        }
     }
 
     pub fn service(&self) -> PeerServer<PeerService> {
@@ -125,10 +137,7 @@ impl PeerService {
                 own.node, caller.to
             )));
         }
-        if !self
-            .cluster
-            .accepts_identity(from, tls::Name::Node(caller.from))
-        {
+        if !self.is_node(from, NodeId(caller.from)) {
             let message = format!(
                 "the client certificate does not belong to node {}: issue one with `muster certs issue --node {}`",
                 caller.from, caller.from
@@ -137,6 +146,10 @@ impl PeerService {
         }
         if !caller.cluster_id.is_empty() && caller.to == own.node.0 {
             self.cluster.was_contacted.store(true, Ordering::Relaxed);
+        }
+        if !caller.to_disk.is_empty() && caller.to_disk[..] != own.disk {
+            let message = RegistryError::DiskReplaced(own.node).to_string();
+            return Err(self.cluster.refuse(caller.from, message));
         }
         Ok(NodeId(caller.from))
     }
@@ -219,12 +232,25 @@ fn not_led(group: u32) -> Status {
 impl Peer for PeerService {
     async fn hello(&self, request: Request<HelloRequest>) -> Reply<HelloReply> {
         let (from, request) = (certificate(&request), request.into_inner());
+        // A sole initial member that has lost its disk knows no other address, and the check refuses calls to its old disk.
+        let is_member =
+            |it: &Caller| !it.cluster_id.is_empty() && it.cluster == self.cluster.config.name;
+        if self.node.get().is_none()
+            && request.caller.as_ref().is_some_and(is_member)
+            && self.cluster.accepts_identity(&from, tls::Name::AnyNode)
+        {
+            *self.cluster.contacted_from.lock() = Some(request.address);
+        }
+
         let caller = self.check(&from, request.caller.as_ref())?;
         let known = self.registered_disk(caller)?;
+        let node = self.node.get();
         Ok(Response::new(HelloReply {
             node: self.cluster.config.node.0,
             disk: self.cluster.config.disk.to_vec().into(),
             caller_disk: known.unwrap_or_default().into(),
+            unreached: node.map(|it| it.contacts.unreached()).unwrap_or_default(),
+            clock: node.map(|_| CLOCK.reading()),
         }))
     }
 
@@ -244,9 +270,9 @@ impl Peer for PeerService {
             caller => _ = self.check(&from, caller)?,
         }
         let node = self.node.get().ok_or_else(|| self.still_starting())?;
-        let preferred = from.node_id(&self.cluster.config.name).map(NodeId);
+        let certified = from.node_id(&self.cluster.config.name).map(NodeId);
         let is_certified = |id: NodeId| is_certified(tls::Name::Node(id.0));
-        let id = registry::register(&**node, &request, preferred, is_certified).await?;
+        let id = registry::register(&**node, &request, certified, is_certified).await?;
         let entry = |(NodeId(node), address)| RegisteredNode { node, address };
         let nodes = node.addresses().into_iter().map(entry).collect();
         Ok(Response::new(RegisterReply { node: id.0, nodes }))
@@ -482,7 +508,10 @@ mod tests {
                 ..Caller::default()
             };
             let caller = Some(caller);
-            let asked = Request::new(HelloRequest { caller });
+            let asked = Request::new(HelloRequest {
+                caller,
+                ..Default::default()
+            });
             service(dir.path(), fresh).hello(asked).await
         };
         let refused = hello(false).await.unwrap_err();
@@ -556,6 +585,21 @@ mod tests {
             calls("prod", 3).unwrap_err(),
             "this is n1, not n3: the address now belongs to a different node"
         );
+    }
+
+    #[tokio::test]
+    async fn a_node_does_not_answer_for_a_disk_that_it_has_lost() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = service(dir.path(), false);
+        let is_answered = |to_disk: &[u8]| {
+            let caller = Caller {
+                from: 2,
+                to_disk: to_disk.to_vec().into(),
+                ..service.cluster.caller(NodeId(1)).unwrap()
+            };
+            service.check(&tls::Peer::of(None), Some(&caller)).is_ok()
+        };
+        assert!(is_answered(&[1; 16]) && is_answered(&[]) && !is_answered(&[9; 16]));
     }
 
     #[tokio::test]

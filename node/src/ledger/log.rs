@@ -57,7 +57,7 @@ impl<M: Mirror> Log for Ledger<M> {
     }
 
     fn quorum_silence(&self) -> Option<Duration> {
-        raft::quorum_silence(&self.group().progress().unwrap_or_default())
+        self.group().quorum_silence()
     }
 
     fn propose(&self, entry: Entry) -> BoxFuture<'_, Result<u64, ProposeError>> {

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::watchdog;
 use crate::ledger::Replica;
 use crate::local::Node;
+use crate::peers::group::AnyGroup;
 use crate::replicas::Running;
 use crate::store::{StartError, group_of, start_group};
 
@@ -163,8 +164,7 @@ impl Node {
     }
 
     fn has_moved(&self, replica: &Partition, nodes: &[Observed]) -> bool {
-        let status = replica.storage().group().status();
-        observe::has_moved(nodes, status.group, status.leadership.term, self.id())
+        observe::has_moved(nodes, &replica.storage().group().describe(), self.id())
     }
 
     async fn stop_replica(&self, replica: &Partition) {

@@ -22,6 +22,11 @@ pub(super) fn of(config: &Config) -> Settings {
         ("offer-timeout", time(partition.offer_timeout)),
         ("keep-history", time(partition.history)),
         ("keep-absent", list(config.keep_absent.map(time))),
+        ("archive-after", time(config.archive_after)),
+        (
+            "repair-after",
+            list(config.cluster.as_ref().map(|_| time(config.repair_after))),
+        ),
         ("keep-audit", list(retention.audit.map(time))),
         ("keep-rollouts", list(retention.rollouts.map(time))),
         ("keep-evidence", time(retention.evidence)),

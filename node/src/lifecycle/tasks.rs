@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use membership::contacts::PROBE_INTERVAL;
 use membership::{handover, reconcile, regions};
+use partition::clock::TOLERANCE_MS;
 use partition::runtime::{Instant, every, unblock};
 use partition::tasks::RENEW;
 use partition::{chain, millis};
@@ -13,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::{replicas, watchdog};
 use crate::cluster::{compare, follow_addresses};
 use crate::local::Node;
-use crate::{denials, idempotency};
+use crate::{denials, idempotency, last_run};
 
 const TICK: Duration = Duration::from_secs(1);
 const PRUNE_EVERY: Duration = Duration::from_secs(600);
@@ -26,10 +28,10 @@ impl Node {
         let (node, stop) = (|| self.clone(), || self.stop.clone());
         let renew = |node: Arc<Node>| async move { node.renew_leases().await };
         self.spawn("leases", every(RENEW, stop(), node(), renew));
-        let follow_clock = |()| async { partition::clock::follow() };
+        self.spawn("probes", every(PROBE_INTERVAL, stop(), node(), probe));
         self.spawn(
-            "clock",
-            every(partition::clock::FOLLOW, stop(), (), follow_clock),
+            "last-run",
+            every(last_run::WRITE_INTERVAL, stop(), node(), note_run),
         );
         if self.cluster.is_some() {
             self.spawn("replicas", replicas::supervise(node(), store, stop()));
@@ -49,17 +51,11 @@ impl Node {
             "idempotency",
             every(PRUNE_EVERY, stop(), node(), idempotency::prune),
         );
-        if let Some(keep) = self.keep_absent {
-            let period = (keep / 10).clamp(TICK, Duration::from_secs(60));
-            self.spawn(
-                "expiry",
-                every(period, stop(), node(), move |node| async move {
-                    for partition in node.hosted().iter().filter(|partition| partition.leads()) {
-                        partition.expire(keep).await;
-                    }
-                }),
-            );
-        }
+        let soonest = self
+            .archive_after
+            .min(self.keep_absent.unwrap_or(Duration::MAX));
+        let period = (soonest / 10).clamp(TICK, Duration::from_secs(60));
+        self.spawn("expiry", every(period, stop(), node(), remove_absent));
         self.spawn("desired-state", follow_desired_state(node(), stop()));
         let compare = self.cluster.as_ref().map(|c| c.config.compare_every);
         if let Some(period) = compare.filter(|period| !period.is_zero()) {
@@ -116,6 +112,28 @@ impl Node {
     }
 }
 
+async fn probe(node: Arc<Node>) {
+    let moved_ms = membership::probe(&*node).await;
+    if moved_ms.unsigned_abs() > TOLERANCE_MS {
+        tracing::warn!(moved_ms, "corrected the time that this process goes by");
+        node.hosted().iter().for_each(|it| it.reset_usage());
+    }
+}
+
+async fn note_run(node: Arc<Node>) {
+    let dir = node.data_dir.clone();
+    let _stopping = unblock(move || last_run::write(&dir)).await;
+}
+
+async fn remove_absent(node: Arc<Node>) {
+    for partition in node.hosted().iter().filter(|it| it.leads()) {
+        if let Some(keep) = node.keep_absent {
+            partition.expire(keep).await;
+        }
+        partition.archive(node.archive_after).await;
+    }
+}
+
 async fn run_membership(node: Arc<Node>, stop: CancellationToken) {
     let resign = |()| handover::resign_if_unfit(&*node);
     futures::join!(
@@ -155,8 +173,15 @@ async fn update_catalogs(node: Arc<Node>) {
 async fn prune_partitions(node: Arc<Node>) {
     for partition in node.hosted() {
         partition.forget_gone();
+        let prune = async {
+            partition.prune().await?;
+            match node.keep_absent {
+                Some(keep) => partition.expire_archive(keep).await,
+                None => Ok(()),
+            }
+        };
         if partition.leads()
-            && let Err(error) = partition.prune().await
+            && let Err(error) = prune.await
         {
             tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot remove expired data; will retry");
         }

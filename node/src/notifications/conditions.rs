@@ -1,5 +1,5 @@
-//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations, leaks, lost data
-//! and stopped sources.
+//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations, leaks, lost data,
+//! backlogs, stopped sources and an unhealthy cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,23 +12,42 @@ use fleet::rollout::Check;
 use otelconfig::judge::gaps::Cause;
 use partition::client::Info;
 use partition::ledger::{Fatal, act, entry, now_ms, put, table};
+use partition::runtime::{confirmed_ms, unblock};
 use primitives::wording::{plural, thousands};
-use proto::api::{CoverageGap, EventType, GapKind};
+use proto::api::event::Data;
+use proto::api::{self, CoverageGap, EventType, GapKind};
 use proto::operator::type_name;
 use proto::store::{self, RolloutState};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Error;
-use super::event::{Condition, Event, key, one_line, target};
+use super::event::{Condition, Event, key, one_line, target, typed};
 use super::known::Known;
-use super::outbox::{self, Webhook};
+use super::log;
+use super::outbox::{self, Subscribers};
 use crate::local::Node;
 use crate::usage::{self, Outlier};
 
 /// Items that one event lists, and approval events in one pass.
 const LISTED_MAX: usize = 20;
 
+/// New conditions that one pass logs one by one, which keeps its entry below 2 MiB.
+const LOGGED_MAX: usize = 500;
+
+/// Longer than a restart of one node, or an election.
+const CLUSTER_HOLD_MS: u64 = 30_000;
+
+/// A backend that stumbles for a moment is not worth a message.
+const BACKLOG_HOLD_MS: u64 = 60_000;
+
 type Find = fn(&Node) -> Result<Vec<Condition>, Fatal>;
+
+#[derive(Clone, Copy)]
+enum Source {
+    /// It blocks.
+    Scan(Find),
+    Cluster,
+}
 
 /// Announces the conditions of one kind as they appear.
 pub(super) struct Watcher {
@@ -36,7 +55,7 @@ pub(super) struct Watcher {
     known: Known,
     /// How long a condition must last to be announced.
     hold_ms: fn(&Node) -> u64,
-    find: Find,
+    source: Source,
     /// The noun for one event about all new conditions. None: each has an event of its own.
     batch: Option<&'static str>,
     /// The action of an audit event for each new condition. Such a watcher runs without webhooks, and during an outage.
@@ -49,7 +68,7 @@ impl Watcher {
             kind,
             known: Known::new(usize::MAX),
             hold_ms: |_| 0,
-            find,
+            source: Source::Scan(find),
             batch,
             audit: None,
         }
@@ -93,6 +112,25 @@ impl Watcher {
         Watcher::new(EventType::DataLost, Some("new data loss alert"), find)
     }
 
+    pub(super) fn backlogs() -> Self {
+        let find: Find = |node| Ok(super::delivery::backlogs(node));
+        Watcher {
+            hold_ms: |_| BACKLOG_HOLD_MS,
+            ..Watcher::new(EventType::BacklogFound, Some("new backlog"), find)
+        }
+    }
+
+    pub(super) fn cluster() -> Self {
+        Watcher {
+            kind: EventType::ClusterUnhealthy,
+            known: Known::new(1),
+            hold_ms: |_| CLUSTER_HOLD_MS,
+            source: Source::Cluster,
+            batch: None,
+            audit: None,
+        }
+    }
+
     pub(super) fn stopped_sources() -> Self {
         let find: Find = |node| Ok(super::delivery::stopped_sources(node));
         Watcher::new(EventType::SourceStopped, Some("new stopped source"), find)
@@ -115,79 +153,106 @@ impl Watcher {
     pub(super) async fn announce(
         &mut self,
         node: &Arc<Node>,
-        webhooks: &[Webhook],
+        subscribers: &Subscribers,
     ) -> Result<(), Error> {
-        if self.audit.is_none() && !webhooks.iter().any(|it| outbox::subscribes(it, self.kind)) {
+        if self.audit.is_none() && !subscribers.want(self.kind) {
             self.known.reset();
             return Ok(());
         }
-        let (find, audit, scanned) = (self.find, self.audit, node.clone());
-        let scan = move || match audit {
-            Some(_) => Ok(find(&scanned)),
-            None => scanned.current(|| find(&scanned)),
+        let Some(mut conditions) = self.find(node).await? else {
+            return Ok(());
         };
-        let Ok(conditions) = partition::runtime::unblock(scan).await? else {
-            return Ok(()); // the agents of an unreadable partition would look missing
-        };
-        let mut conditions = conditions?;
+
         let source = self.audit.unwrap_or(type_name(self.kind));
         let (version, before) = outbox::progress(&node.control_ledger.view()?, source)?;
         let mut progress = before.clone();
         let current: BTreeSet<u64> = conditions.iter().map(|condition| condition.key).collect();
-        let mut new = self
-            .known
-            .advance(&mut progress, &current, now_ms(), (self.hold_ms)(node));
+        let mut new = self.known.advance(
+            &mut progress,
+            &current,
+            confirmed_ms(),
+            (self.hold_ms)(node),
+        );
         if progress == before {
             return Ok(());
         }
         conditions.retain(|condition| new.remove(&condition.key));
         let mut writes = vec![put(table::NOTIFIER, source, version, &progress)];
         let audited = |it: &Condition| {
+            let Data::Violation(violation) = &it.data else {
+                return None;
+            };
             Some(act(
                 "controller",
                 self.audit?,
-                it.data["rule"].as_str()?.to_owned(),
+                violation.rule.clone(),
                 it.text.clone(),
             ))
         };
         let acts = conditions.iter().filter_map(audited).collect();
-        for event in self.events(conditions) {
-            writes.extend(outbox::enqueue(webhooks, &event));
+
+        let at_ms = now_ms();
+        let event = |it: Condition| typed(self.kind, at_ms, it.text, Some(it.data));
+        let count = conditions.len();
+        let mut events = Vec::from_iter(conditions.into_iter().take(LOGGED_MAX).map(event));
+        for message in self.messages(&events, count as u64) {
+            writes.extend(outbox::enqueue(&subscribers.webhooks, &message));
         }
+        if count > LOGGED_MAX {
+            events.push(typed(
+                self.kind,
+                at_ms,
+                more((count - LOGGED_MAX) as u64),
+                None,
+            ));
+        }
+        writes.extend(log::append(&node.control_ledger.view()?, &events)?);
+
         node.control_ledger.propose(entry(writes, acts)).await?;
         Ok(())
     }
 
-    fn events(&self, mut new: Vec<Condition>) -> Vec<Event> {
-        let (kind, at_ms, count) = (self.kind, now_ms(), new.len() as u64);
-        let Some(noun) = self.batch.filter(|_| count > 0) else {
-            let event = |condition: Condition| Event {
-                kind,
-                at_ms,
-                summary: condition.text,
-                details: ["reason", "command"]
-                    .iter()
-                    .filter_map(|key| condition.data[key].as_str())
-                    .map(str::to_owned)
-                    .collect(),
-                data: condition.data,
-            };
-            return new.into_iter().map(event).collect();
+    /// `None` if a partition cannot be read, since its agents would look missing.
+    async fn find(&self, node: &Arc<Node>) -> Result<Option<Vec<Condition>>, Error> {
+        let Source::Scan(find) = self.source else {
+            return Ok(Some(super::cluster::conditions(node).await));
         };
-        new.truncate(LISTED_MAX);
-        let (mut details, items): (Vec<String>, Vec<Value>) = new
-            .into_iter()
-            .map(|condition| (condition.text, condition.data))
-            .unzip();
+        let (audit, node) = (self.audit, node.clone());
+        let scan = move || match audit {
+            Some(_) => Some(find(&node)),
+            None => node.current(|| find(&node)).ok(),
+        };
+        Ok(unblock(scan).await?.transpose()?)
+    }
+
+    /// What webhooks get about `count` new conditions, of which `new` are the first.
+    fn messages(&self, new: &[api::Event], count: u64) -> Vec<Event> {
+        let Some((noun, first)) = self.batch.zip(new.first()) else {
+            return new.iter().map(|it| Event::of(it, details(it))).collect();
+        };
+
+        let listed = &new[..new.len().min(LISTED_MAX)];
+        let items = Vec::from_iter(listed.iter().map(|it| &it.data));
+        let mut details = Vec::from_iter(listed.iter().map(|it| it.summary.clone()));
         let unlisted = count - items.len() as u64;
-        details.extend((unlisted > 0).then(|| format!("and {} more", thousands(unlisted))));
+        details.extend((unlisted > 0).then(|| more(unlisted)));
         vec![Event {
-            kind,
-            at_ms,
             summary: plural(count, noun),
-            details,
             data: json!({"count": count, "items": items}),
+            ..Event::of(first, details)
         }]
+    }
+}
+
+fn more(count: u64) -> String {
+    format!("and {} more", thousands(count))
+}
+
+fn details(event: &api::Event) -> Vec<String> {
+    match &event.data {
+        Some(Data::Approval(it)) => vec![it.reason.clone(), it.command.clone()],
+        Some(Data::Cluster(it)) => it.problems.iter().skip(1).cloned().collect(),
+        _ => vec![],
     }
 }
 
@@ -291,13 +356,13 @@ fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -
         // The reason for a revision changes with each approval that it gets.
         key: key(&[&rollout.id, if kind == "revision" { kind } else { reason }]),
         text: format!("The rollout of {} {need}", target(rollout)),
-        data: json!({
-            "rollout": rollout.id,
-            "family": rollout.family,
-            "revision": rollout.to,
-            "kind": kind,
-            "reason": one_line(reason),
-            "command": command,
+        data: Data::Approval(api::ApprovalEvent {
+            rollout: rollout.id.clone(),
+            family: rollout.family.clone(),
+            revision: rollout.to,
+            kind: kind.to_owned(),
+            reason: one_line(reason),
+            command: command.to_owned(),
         }),
     }
 }
@@ -316,12 +381,12 @@ fn waiting_token(waiting: &claims::WaitingToken) -> Condition {
             "No config for {} with token {token}. To allow it: {command}",
             plural(*agents, "agent")
         ),
-        data: json!({
-            "family": family,
-            "role": role,
-            "token": token,
-            "agents": agents,
-            "command": command,
+        data: Data::Token(api::TokenEvent {
+            family: family.clone(),
+            role: role.clone(),
+            token: token.clone(),
+            agents: *agents,
+            command,
         }),
     }
 }
@@ -354,14 +419,14 @@ fn gap(gap: &CoverageGap) -> Condition {
     Condition {
         key: key(&[&gap.expectation, kind, &gap.name]),
         text: format!("{kind}{environment}: {name} ({}){cause}", gap.expectation),
-        data: json!({
-            "kind": kind,
-            "expectation": gap.expectation,
-            "environment": gap.environment,
-            "name": one_line(&gap.name),
-            "uid": gap.uid,
-            "agents": gap.agents,
-            "detail": one_line(&gap.detail),
+        data: Data::Coverage(api::CoverageEvent {
+            kind: kind.to_owned(),
+            expectation: gap.expectation.clone(),
+            environment: gap.environment.clone(),
+            name: one_line(&gap.name),
+            uid: gap.uid.clone(),
+            agents: gap.agents,
+            detail: one_line(&gap.detail),
         }),
     }
 }
@@ -371,13 +436,13 @@ fn outlier(outlier: &Outlier) -> Condition {
     Condition {
         key: key(&[&uid, finding.resource.name()]),
         text: format!("{}: {}", one_line(&outlier.name), finding.explanation()),
-        data: json!({
-            "uid": uid,
-            "name": one_line(&outlier.name),
-            "resource": finding.resource.name().to_lowercase(),
-            "ratio": finding.ratio(),
-            "peer_group": one_line(&outlier.peer_group),
-            "explanation": finding.explanation(),
+        data: Data::Outlier(api::OutlierEvent {
+            uid,
+            name: one_line(&outlier.name),
+            resource: finding.resource.name().to_lowercase(),
+            ratio: finding.ratio(),
+            peer_group: one_line(&outlier.peer_group),
+            explanation: finding.explanation(),
         }),
     }
 }
@@ -415,13 +480,13 @@ fn violation(of: &GroupKey, group: &Group) -> Condition {
             plural(group.agents, "agent"),
             examples.join(", ")
         ),
-        data: json!({
-            "rule": rule,
-            "cause": cause,
-            "family": of.family,
-            "agents": group.agents,
-            "examples": examples,
-            "detail": one_line(&group.detail),
+        data: Data::Violation(api::ViolationEvent {
+            rule: rule.clone(),
+            cause: cause.to_owned(),
+            family: of.family.clone(),
+            agents: group.agents,
+            examples,
+            detail: one_line(&group.detail),
         }),
     }
 }
@@ -447,7 +512,7 @@ mod tests {
             (None, "muster rollout promote r1", "Source otlp fell"),
             (Some(&parent), "muster rollout promote r0", "family web, "),
         ] {
-            let data = difference(&paused, parent).unwrap().data;
+            let data = json!(difference(&paused, parent).unwrap().data);
             assert_eq!([&data["kind"], &data["command"]], ["difference", command]);
             assert!(data["reason"].as_str().unwrap().starts_with(start));
         }

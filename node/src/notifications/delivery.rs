@@ -1,19 +1,26 @@
-//! Finds the roles whose agents lose data or have a stopped source. No text here comes from a collector's log.
+//! Finds the roles whose agents lose data, have a backlog or have a stopped source. No text here comes from a collector's log.
 
 use primitives::wording::plural;
-use serde_json::json;
+use proto::api::DeliveryEvent;
+use proto::api::event::Data;
 
 use super::event::{Condition, key, one_line};
 use crate::local::Node;
-use crate::usage::delivery::Affected;
+use crate::usage::delivery::{Affected, ByRole};
+
+pub(super) fn lost_data(node: &Node) -> Vec<Condition> {
+    by_role(node.losing_data(), "failing to deliver data")
+}
+
+pub(super) fn backlogs(node: &Node) -> Vec<Condition> {
+    by_role(node.with_backlog(), "with a backlog")
+}
 
 /// One for each role, so that neither a replaced pod nor a spreading failure announces anything more.
-pub(super) fn lost_data(node: &Node) -> Vec<Condition> {
-    let roles = node.losing_data().into_iter();
-    let each = |(owner, agents): (String, Affected)| {
-        condition(key(&[&owner]), &owner, "failing to deliver data", &agents)
-    };
-    roles.map(each).collect()
+fn by_role(roles: ByRole<Affected>, problem: &str) -> Vec<Condition> {
+    let each =
+        |(owner, agents): (&String, &Affected)| condition(key(&[owner]), owner, problem, agents);
+    roles.iter().map(each).collect()
 }
 
 /// One for each receiver of a role, since a source can stay stopped for long and must not hide the next.
@@ -47,13 +54,13 @@ fn condition(key: u64, owner: &str, problem: &str, affected: &Affected) -> Condi
             plural(affected.agents, "agent"),
             examples.join(", ")
         ),
-        data: json!({
-            "family": family,
-            "role": role,
-            "agents": affected.agents,
-            "examples": examples,
-            "component": one_line(&affected.component),
-            "detail": detail,
+        data: Data::Delivery(DeliveryEvent {
+            family: family.to_owned(),
+            role: role.to_owned(),
+            agents: affected.agents,
+            examples,
+            component: one_line(&affected.component),
+            detail,
         }),
     }
 }

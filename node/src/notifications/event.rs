@@ -2,7 +2,8 @@
 
 use control::certificate::timestamp;
 use primitives::digest::Digest;
-use proto::api::{EventType, WebhookFormat};
+use proto::api::event::Data;
+use proto::api::{self, EventType, WebhookFormat};
 use proto::operator::type_name;
 use serde_json::{Value, json};
 
@@ -11,7 +12,7 @@ const LINE_BYTES_MAX: usize = 500;
 /// Slack splits a text of about 4,000 characters, and the rest is then outside the code block.
 const SLACK_BYTES_MAX: usize = 3_500;
 
-/// Something to announce.
+/// What a webhook gets.
 pub struct Event {
     pub kind: EventType,
     pub at_ms: u64,
@@ -29,7 +30,23 @@ pub(super) struct Condition {
     pub key: u64,
     /// One line for people.
     pub text: String,
-    pub data: Value,
+    pub data: Data,
+}
+
+/// An event as the log has it.
+pub(super) fn typed(
+    kind: EventType,
+    at_ms: u64,
+    summary: String,
+    data: Option<Data>,
+) -> api::Event {
+    api::Event {
+        r#type: kind.into(),
+        position: String::new(),
+        at_ms,
+        summary,
+        data,
+    }
 }
 
 pub(super) fn key(parts: &[&str]) -> u64 {
@@ -54,6 +71,16 @@ pub(super) fn target(rollout: &proto::store::Rollout) -> String {
 }
 
 impl Event {
+    pub(super) fn of(event: &api::Event, details: Vec<String>) -> Self {
+        Event {
+            kind: event.r#type(),
+            at_ms: event.at_ms,
+            summary: event.summary.clone(),
+            details,
+            data: json!(event.data),
+        }
+    }
+
     pub fn body(&self, format: WebhookFormat) -> Vec<u8> {
         let details: Vec<String> = self.details.iter().map(|line| one_line(line)).collect();
         let body = match format {

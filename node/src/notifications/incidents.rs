@@ -6,14 +6,15 @@ use otelconfig::add::overlay::qualified;
 use partition::ledger::{act, entry, now_ms, put, table};
 use primitives::wording::plural;
 use prost::Message;
-use proto::api::{EventType, Incident, Protection};
+use proto::api::event::Data;
+use proto::api::{self, EventType, Incident, Protection};
 use proto::operator::type_name;
 use proto::store::{AnnouncedIncident, AnnouncedIncidents};
-use serde_json::json;
 
 use super::Error;
-use super::event::{Event, one_line};
-use super::outbox::{self, Webhook};
+use super::event::{Event, one_line, typed};
+use super::log;
+use super::outbox::{self, Subscribers};
 use crate::local::Node;
 
 const SOURCE: &str = "incidents";
@@ -25,7 +26,7 @@ const REMEMBERED_MS: u64 = 2 * 3_600_000;
 type Found = (String, Incident);
 
 /// Reads the latest scan of the last hour.
-pub(super) async fn announce(node: &Node, webhooks: &[Webhook]) -> Result<(), Error> {
+pub(super) async fn announce(node: &Node, subscribers: &Subscribers) -> Result<(), Error> {
     let scan = node.leak_scan.lock().clone();
     let mut found = Vec::new();
     for leaks in scan.iter().flat_map(|it| &it.overlays) {
@@ -45,7 +46,7 @@ pub(super) async fn announce(node: &Node, webhooks: &[Webhook]) -> Result<(), Er
     }
 
     let mut writes = vec![put(table::NOTIFIER, SOURCE, version, &announced)];
-    let mut acts = Vec::new();
+    let (mut acts, mut events) = (Vec::new(), Vec::new());
     for (kind, (overlay, incident)) in changes {
         acts.push(act(
             "controller",
@@ -53,8 +54,15 @@ pub(super) async fn announce(node: &Node, webhooks: &[Webhook]) -> Result<(), Er
             qualified(&overlay),
             incident.id.clone(),
         ));
-        writes.extend(outbox::enqueue(webhooks, &event(kind, &overlay, &incident)));
+        let (event, details) = event(kind, &overlay, &incident);
+        writes.extend(outbox::enqueue(
+            &subscribers.webhooks,
+            &Event::of(&event, details),
+        ));
+        events.push(event);
     }
+
+    writes.extend(log::append(&node.control_ledger.view()?, &events)?);
     node.control_ledger.propose(entry(writes, acts)).await?;
     Ok(())
 }
@@ -130,7 +138,8 @@ fn end(last: &mut AnnouncedIncident, at_ms: u64) -> Incident {
     }
 }
 
-fn event(kind: EventType, overlay: &str, incident: &Incident) -> Event {
+/// With the details for a chat message.
+fn event(kind: EventType, overlay: &str, incident: &Incident) -> (api::Event, Vec<String>) {
     let has_ended = kind == EventType::IncidentEnded;
     let verdict = if incident.protection() == Protection::Exposed {
         "exposed"
@@ -155,28 +164,26 @@ fn event(kind: EventType, overlay: &str, incident: &Incident) -> Event {
         examples.join(", "),
         incident.remedy.clone(),
     ];
-    Event {
-        kind,
-        at_ms: now_ms(),
-        summary: format!(
-            "Incident {change} under overlay/{overlay}: {agents} {verdict} ({})",
-            incident.cause
-        ),
-        details: details.into_iter().filter(|it| !it.is_empty()).collect(),
-        data: json!({
-            "id": incident.id,
-            "overlay": overlay,
-            "verdict": verdict,
-            "cause": incident.cause,
-            "detail": incident.detail,
-            "remedy": incident.remedy,
-            "from": timestamp(incident.from_ms),
-            "to": has_ended.then(|| timestamp(incident.to_ms)),
-            "agents": incident.agent_count,
-            "examples": examples,
-            "records": incident.records,
-        }),
-    }
+    let summary = format!(
+        "Incident {change} under overlay/{overlay}: {agents} {verdict} ({})",
+        incident.cause
+    );
+
+    let data = Data::Incident(api::IncidentEvent {
+        id: incident.id.clone(),
+        overlay: overlay.to_owned(),
+        verdict: verdict.to_owned(),
+        cause: incident.cause.clone(),
+        detail: incident.detail.clone(),
+        remedy: incident.remedy.clone(),
+        from: timestamp(incident.from_ms),
+        to: has_ended.then(|| timestamp(incident.to_ms)),
+        agents: incident.agent_count,
+        examples,
+        records: incident.records,
+    });
+    let details = details.into_iter().filter(|it| !it.is_empty()).collect();
+    (typed(kind, now_ms(), summary, Some(data)), details)
 }
 
 #[cfg(test)]

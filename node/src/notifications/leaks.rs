@@ -6,7 +6,8 @@ use otelconfig::add::overlay::qualified;
 use otelconfig::add::sensitive::status::Status;
 use otelconfig::judge::gaps::Cause;
 use primitives::wording::{plural, thousands};
-use serde_json::json;
+use proto::api::ViolationEvent;
+use proto::api::event::Data;
 
 use super::event::{Condition, key, one_line};
 use crate::local::Node;
@@ -50,13 +51,13 @@ fn condition(leaks: &Leaks, family: &str, counts: &Counts) -> Condition {
             "{rule}: {} of {family} ({cause}): {detail}",
             plural(agents, "agent")
         ),
-        data: json!({
-            "rule": rule,
-            "cause": cause,
-            "family": family,
-            "agents": agents,
-            "examples": examples,
-            "detail": detail,
+        data: Data::Violation(ViolationEvent {
+            rule,
+            cause: cause.to_owned(),
+            family: family.to_owned(),
+            agents,
+            examples,
+            detail,
         }),
     }
 }

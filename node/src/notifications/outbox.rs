@@ -14,6 +14,33 @@ pub const WEBHOOKS_MAX: usize = 20;
 
 pub type Webhook = Doc<store::Webhook>;
 
+/// Who gets events.
+#[derive(Default)]
+pub(super) struct Subscribers {
+    pub webhooks: Vec<Webhook>,
+    /// If the log of events exists, the end of the audit chain when it began.
+    pub log_audit_seq: Option<u64>,
+}
+
+impl Subscribers {
+    pub fn read(view: &View) -> Result<Self, Fatal> {
+        Ok(Subscribers {
+            webhooks: webhooks(view)?,
+            log_audit_seq: super::log::head(view)?.map(|(_, it)| it.audit_seq),
+        })
+    }
+
+    pub fn want(&self, kind: EventType) -> bool {
+        self.log_audit_seq.is_some() || self.webhooks.iter().any(|it| subscribes(it, kind))
+    }
+
+    /// Rollout events up to this one concern none of them. `None` if there are no subscribers.
+    pub fn audit_seq(&self) -> Option<u64> {
+        let of_webhooks = self.webhooks.iter().map(|it| it.value.audit_seq);
+        of_webhooks.chain(self.log_audit_seq).min()
+    }
+}
+
 /// All webhooks, by name.
 pub fn webhooks(view: &View) -> Result<Vec<Webhook>, Fatal> {
     let all = view.scan(table::WEBHOOK, &[]);
@@ -42,7 +69,7 @@ pub fn is_pending(delivery: &WebhookDelivery) -> bool {
     delivery.state == i32::from(WebhookDeliveryState::Pending)
 }
 
-pub(super) fn subscribes(webhook: &Webhook, kind: EventType) -> bool {
+fn subscribes(webhook: &Webhook, kind: EventType) -> bool {
     webhook.value.events.contains(&kind.into())
 }
 

@@ -1,13 +1,14 @@
 //! Rollout events, read from the control audit chain.
 
 use partition::ledger::{Fatal, entry, put, table};
-use proto::api::EventType;
+use proto::api::event::Data;
+use proto::api::{self, EventType};
 use proto::store::{self, NotifierProgress};
-use serde_json::json;
 
 use super::Error;
-use super::event::{Event, one_line, target};
-use super::outbox::{self, Webhook};
+use super::event::{Event, one_line, target, typed};
+use super::log;
+use super::outbox::{self, Subscribers};
 use crate::local::Node;
 
 const SOURCE: &str = "audit";
@@ -17,8 +18,8 @@ const EVENTS_MAX: usize = 20;
 /// The cursor is stored without an event only once it is this far behind.
 const CURSOR_LAG_MAX: u64 = 100;
 
-pub(super) async fn follow_audit(node: &Node, webhooks: &[Webhook]) -> Result<(), Error> {
-    let Some(oldest) = webhooks.iter().map(|webhook| webhook.value.audit_seq).min() else {
+pub(super) async fn follow_audit(node: &Node, subscribers: &Subscribers) -> Result<(), Error> {
+    let Some(oldest) = subscribers.audit_seq() else {
         return Ok(());
     };
     let ledger = &node.control_ledger;
@@ -45,14 +46,17 @@ pub(super) async fn follow_audit(node: &Node, webhooks: &[Webhook]) -> Result<()
         ..progress
     };
     let mut writes = vec![put(table::NOTIFIER, SOURCE, version, &progress)];
+    let mut logged = Vec::new();
     for record in &records {
-        if let Some(event) = record.act.as_ref().and_then(|act| event(node, act)) {
-            let earlier = webhooks
-                .iter()
-                .filter(|webhook| webhook.value.audit_seq < record.seq);
-            writes.extend(outbox::enqueue(earlier, &event));
-        }
+        let Some((event, details)) = record.act.as_ref().and_then(|act| event(node, act)) else {
+            continue;
+        };
+        let earlier = (subscribers.webhooks.iter()).filter(|it| it.value.audit_seq < record.seq);
+        writes.extend(outbox::enqueue(earlier, &Event::of(&event, details)));
+        logged.extend((subscribers.log_audit_seq < Some(record.seq)).then_some(event));
     }
+
+    writes.extend(log::append(&ledger.view()?, &logged)?);
     ledger.propose(entry(writes, vec![])).await?;
     Ok(())
 }
@@ -81,7 +85,8 @@ fn is_of_child(node: &Node, act: &store::Act) -> bool {
         .is_some_and(|doc| !doc.value.parent.is_empty())
 }
 
-fn event(node: &Node, act: &store::Act) -> Option<Event> {
+/// With the details for a chat message.
+fn event(node: &Node, act: &store::Act) -> Option<(api::Event, Vec<String>)> {
     let (kind, happened) = meaning(act)?;
     let id = act.object.strip_prefix("rollout/")?;
     let rollout = node
@@ -94,24 +99,22 @@ fn event(node: &Node, act: &store::Act) -> Option<Event> {
     let (family, revision) = rollout
         .as_ref()
         .map_or(("", 0), |rollout| (&rollout.family, rollout.to));
-    Some(Event {
-        kind,
-        at_ms: act.at_ms,
-        summary: match &rollout {
-            None => format!("Rollout {id} {happened}"),
-            Some(rollout) => format!("The rollout of {} {happened}", target(rollout)),
-        },
-        details: vec![
-            format!("{}: {}", act.actor, act.detail),
-            format!("muster rollout get {id}"),
-        ],
-        data: json!({
-            "rollout": id,
-            "family": family,
-            "revision": revision,
-            "action": act.action,
-            "actor": one_line(&act.actor),
-            "reason": one_line(&act.detail),
-        }),
-    })
+    let summary = match &rollout {
+        None => format!("Rollout {id} {happened}"),
+        Some(rollout) => format!("The rollout of {} {happened}", target(rollout)),
+    };
+
+    let data = Data::Rollout(api::RolloutEvent {
+        rollout: id.to_owned(),
+        family: family.to_owned(),
+        revision,
+        action: act.action.clone(),
+        actor: one_line(&act.actor),
+        reason: one_line(&act.detail),
+    });
+    let details = vec![
+        format!("{}: {}", act.actor, act.detail),
+        format!("muster rollout get {id}"),
+    ];
+    Some((typed(kind, act.at_ms, summary, Some(data)), details))
 }

@@ -33,6 +33,8 @@ pub trait AnyGroup: Incoming {
     /// Each member's replication progress, or `None` if this node is not the leader.
     fn progress(&self) -> Option<Vec<Progress>>;
 
+    fn quorum_silence(&self) -> Option<Duration>;
+
     fn counts(&self) -> GroupCounts;
 
     /// On the leader, commits an entry and returns the state machine's response and the applied index.
@@ -85,6 +87,10 @@ impl<M: StateMachine> AnyGroup for Group<M> {
 
     fn progress(&self) -> Option<Vec<Progress>> {
         Group::progress(self)
+    }
+
+    fn quorum_silence(&self) -> Option<Duration> {
+        Group::quorum_silence(self)
     }
 
     fn counts(&self) -> GroupCounts {

@@ -15,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ::raft::NodeId;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use partition::control::Documents;
 use proto::cluster::Caller;
@@ -59,8 +60,12 @@ pub struct Cluster {
     pub channels: Channels,
     /// Read from the control group, and never changes afterwards.
     id: OnceLock<ClusterId>,
+    /// The registered disk of each node.
+    disks: Mutex<BTreeMap<NodeId, Bytes>>,
     /// Whether a member of an already running cluster has called this node by its node ID.
     pub(crate) was_contacted: AtomicBool,
+    /// Where the last such member listens.
+    pub(crate) contacted_from: Mutex<Option<String>>,
     /// The reasons for which other nodes have refused this one.
     pub(crate) refusals: LogOnce,
     /// The reasons for which this node has refused others.
@@ -88,7 +93,9 @@ impl Cluster {
             config,
             channels,
             id: OnceLock::new(),
+            disks: Mutex::default(),
             was_contacted: AtomicBool::new(false),
+            contacted_from: Mutex::default(),
             refusals: LogOnce::default(),
             refused: LogOnce::default(),
             limiter: raft::RateLimiter::default(),
@@ -101,8 +108,19 @@ impl Cluster {
         self.id.get().copied()
     }
 
-    /// Caches the cluster ID once the control group has stored it.
+    /// Caches the cluster ID and the nodes' disks, which every call names.
     pub(crate) fn learn(&self, documents: &Documents) {
+        let mut disks = self.disks.lock();
+        for (id, known) in documents
+            .nodes
+            .iter()
+            .filter(|(_, it)| !it.value.disk.is_empty())
+        {
+            disks
+                .entry(NodeId(*id))
+                .or_insert_with(|| known.value.disk.clone().into());
+        }
+
         if let Some(id) = documents.cluster_id() {
             // Later calls fail to set it, which is harmless because the ID never changes.
             let _known = self.id.set(id);
@@ -130,6 +148,7 @@ impl Cluster {
             from: self.config.node.0,
             to: to.0,
             from_disk: self.config.disk.to_vec().into(),
+            to_disk: self.disks.lock().get(&to).cloned().unwrap_or_default(),
             protocol: proto::protocol::LOWEST,
             protocol_highest: proto::protocol::HIGHEST,
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),

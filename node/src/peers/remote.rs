@@ -41,13 +41,13 @@ impl Cluster {
         self.channels.calls(to).map(client).ok_or_else(unknown)
     }
 
-    /// Asks a peer what it has on record about this node.
-    pub async fn hello(&self, to: NodeId) -> Result<HelloReply, Status> {
+    /// Calls the address of node `at`, and means node `to` there. `NodeId(0)` means whichever node answers.
+    pub async fn hello(&self, at: NodeId, to: NodeId) -> Result<HelloReply, Status> {
         let request = HelloRequest {
             caller: self.caller(to),
+            address: self.config.address.clone(),
         };
-        let request = with_timeout(DESCRIBE_TIMEOUT, request);
-        Ok(self.client(to)?.hello(request).await?.into_inner())
+        within_a_second(self.client(at)?.hello(request)).await
     }
 
     /// Asks a group's leader to change the group's membership.
@@ -66,12 +66,8 @@ impl Cluster {
         let request = DescribeRequest {
             caller: self.caller(to),
         };
-        let mut client = self.client(to)?;
-        // A gRPC deadline does not cover connecting, and an operator may be waiting for the cluster's status.
-        let described = tokio::time::timeout(DESCRIBE_TIMEOUT, client.describe(request)).await;
-        let described = described.map_err(|_| Status::deadline_exceeded("it does not answer"))?;
-        let described = described.inspect_err(|status| self.log_refusal(to, status));
-        Ok(described?.into_inner())
+        let described = within_a_second(self.client(to)?.describe(request)).await;
+        described.inspect_err(|status| self.log_refusal(to, status))
     }
 
     /// A hash of a remote replica's state at a log index. `None` if it is already past that index, or does not reach it
@@ -211,6 +207,16 @@ impl Leaders for Cluster {
             }
         })
     }
+}
+
+/// A gRPC deadline does not cover connecting, and an operator may be waiting for the cluster's status.
+async fn within_a_second<T>(
+    call: impl Future<Output = Result<tonic::Response<T>, Status>>,
+) -> Result<T, Status> {
+    let answer = tokio::time::timeout(DESCRIBE_TIMEOUT, call).await;
+    Ok(answer
+        .map_err(|_| Status::deadline_exceeded("it does not answer"))??
+        .into_inner())
 }
 
 fn with_timeout<T>(time: Duration, message: T) -> tonic::Request<T> {

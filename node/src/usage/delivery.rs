@@ -197,14 +197,42 @@ impl Query for LosingData {
     type Reply = ByRole<Affected>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let mut roles = Self::Reply::new();
-        visit_troubled(partition, |owner, row, troubles| {
-            if let Some(worst) = troubles.iter().find(|it| it.is_failing()) {
-                roles.entry(owner).or_default().add(row, worst);
-            }
-        });
-        roles
+        affected(partition, DeliveryFilter::LosingData)
     }
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct WithBacklog;
+
+partition::client::register!(WithBacklog, "with_backlog");
+
+impl Query for WithBacklog {
+    type Reply = ByRole<Affected>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        affected(partition, DeliveryFilter::Backlog)
+    }
+}
+
+fn affected(partition: &Partition, kind: DeliveryFilter) -> ByRole<Affected> {
+    let mut roles = ByRole::<Affected>::new();
+    visit_troubled(partition, |owner, row, troubles| {
+        if let Some(worst) = troubles
+            .iter()
+            .find(|it| DeliveryFilter::of(it) == Some(kind))
+        {
+            roles.entry(owner).or_default().add(row, worst);
+        }
+    });
+    roles
+}
+
+fn merged(parts: impl Iterator<Item = ByRole<Affected>>) -> ByRole<Affected> {
+    let mut roles = ByRole::<Affected>::new();
+    for (owner, part) in parts.flatten() {
+        roles.entry(owner).or_default().merge(part);
+    }
+    roles
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -242,11 +270,12 @@ impl Node {
 
     /// The agents that lose data or are stalled.
     pub fn losing_data(&self) -> ByRole<Affected> {
-        let mut roles = ByRole::<Affected>::new();
-        for (owner, part) in self.gather(&LosingData).flatten() {
-            roles.entry(owner).or_default().merge(part);
-        }
-        roles
+        merged(self.gather(&LosingData))
+    }
+
+    /// The agents that have a backlog, and are not stalled.
+    pub fn with_backlog(&self) -> ByRole<Affected> {
+        merged(self.gather(&WithBacklog))
     }
 
     /// By `family/role` and component.

@@ -1,13 +1,14 @@
 //! Nodes with their disks, and the processes that run on them one after another.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, ready};
 
 use futures::future::{BoxFuture, poll_fn};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Config, EmptyNode, Raft, ReadPolicy, ServerState, SnapshotPolicy};
+use partition::clock::Clock;
 use partition::control::Control;
 use state::inventory::Index;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +22,7 @@ use crate::peers::Peers;
 use crate::round_trips::RoundTrips;
 use crate::server::Server;
 use crate::store::{AnyMirror, LogStore, Machine, View};
-use crate::time::{spawn, within_ms};
+use crate::time::{Host, spawn, with_clock, within_ms};
 use crate::types::{CONTROL, GroupId, TypeConfig};
 use crate::world::Watch;
 
@@ -46,6 +47,10 @@ pub struct Cluster {
 struct Node {
     disk: Disk,
     duty: Duty,
+    /// How far its system's clock is ahead.
+    clock_error_ms: Arc<AtomicI64>,
+    /// The file `last-run`. 0: there is none.
+    last_run_ms: AtomicU64,
     server: Mutex<Option<Arc<Server>>>,
 }
 
@@ -72,6 +77,7 @@ pub struct Process {
     /// Its copy of the control documents.
     pub documents: Control,
     pub round_trips: RoundTrips,
+    pub clock: Arc<Clock>,
     network: Network,
     groups: BTreeMap<GroupId, Group>,
 }
@@ -119,6 +125,8 @@ impl Cluster {
         let node = Node {
             disk: Disk::new(self.watch.shared_chance()),
             duty,
+            clock_error_ms: Arc::default(),
+            last_run_ms: 0.into(),
             server: Mutex::default(),
         };
         self.nodes().insert(id, Arc::new(node));
@@ -197,6 +205,13 @@ impl Cluster {
         }
     }
 
+    /// Sets a node's system clock so far ahead of the true time.
+    pub fn set_clock(&self, id: u64, error_ms: i64) {
+        if let Some(node) = self.node(id) {
+            node.clock_error_ms.store(error_ms, Ordering::Relaxed);
+        }
+    }
+
     // ---- life and death ----
 
     /// Begins a process with what is on the disk.
@@ -210,7 +225,12 @@ impl Cluster {
             };
             groups.insert(group, started);
         }
+        let clock = Arc::new(Clock::new(Host(node.clock_error_ms.clone())));
+        if let last_ms @ 1.. = node.last_run_ms.load(Ordering::Relaxed) {
+            clock.resume(last_ms);
+        }
         let process = Arc::new(Process {
+            clock,
             node: id,
             watch: self.watch.clone(),
             life: CancellationToken::new(),
@@ -311,6 +331,10 @@ impl Cluster {
         }
         let Some(dead) = dead else { return };
         dead.life.cancel();
+        if dead.clock.is_confirmed() {
+            node.last_run_ms
+                .store(dead.clock.now_ms(), Ordering::Relaxed);
+        }
         self.watch.note(Fact::Ended {
             node: id,
             how,
@@ -383,7 +407,7 @@ impl Process {
                 ready!(thaw.as_mut().poll(cx));
             }
             thaw = None;
-            work.as_mut().poll(cx).map(Some)
+            with_clock(&self.clock, || work.as_mut().poll(cx)).map(Some)
         });
         self.life.run_until_cancelled(work).await.flatten()
     }

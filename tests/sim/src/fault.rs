@@ -36,4 +36,6 @@ pub enum Fault {
     TransferUnannounced,
     /// A leader reports every learner as caught up, so a voter is removed before its replacement has the log.
     LearnerPresumedCaughtUp,
+    /// A node's status never says that others cannot call it.
+    ClosedPortUnnoticed,
 }

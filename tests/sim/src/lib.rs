@@ -27,6 +27,8 @@
 //! | overlay | No family starts before its stage, a halt stops every family, and no offer after a family's adoption lacks the overlay. Worlds with an overlay have three families, and do not check `owner` |
 //! | lost | A recently served agent is not marked lost |
 //! | handover | On a cluster without faults, a node leads no group at the end of a graceful stop, even if a transfer to it was under way |
+//! | fit | Within 10 s, a node leads nothing if others cannot call it, it cannot call them, or its clock is wrong |
+//! | repair | The votes of a dead or wiped node move with no operator, and those of a flapping node at most once |
 //! | caught up | A learner gets a vote only once it has the log |
 //! | vote, same state, alive | Votes persist, replicas agree and none stops unprompted |
 //!
@@ -48,7 +50,7 @@
 //! The cluster simulation runs the real `membership`, but replaces `node` and `raft`, so it cannot find bugs in
 //! storage, query routing or the API's handlers. Its gateways have the real tables and connection states, around
 //! simulated I/O and retries, and never relay. A moved replica is stopped, but not erased. Blocking queries to other
-//! nodes take no virtual time. It omits WebSockets, clock skew, overload and full-state pacing. Its families have one
+//! nodes take no virtual time. It omits WebSockets, gateways' clocks, overload and full-state pacing. Its families have one
 //! role. The other simulations have one node. No simulation models successors, own metrics, or PromQL and webhook
 //! checks.
 

@@ -52,7 +52,7 @@ async fn at_leader<T, F: Future<Output = Option<T>>>(
 /// Registers the first nodes and gives each the control group. Five equal nodes then share the partitions.
 pub async fn bootstrap(cluster: &Arc<Cluster>) {
     for node in cluster.node_ids() {
-        register(cluster, node, cluster.duty(node).expect("it exists")).await;
+        register(cluster, (node, 0), cluster.duty(node).expect("it exists")).await;
     }
     at_leader(cluster, |leader| async move {
         while let Some(Step::AddLearner { .. }) = reconcile::pass(&*leader).await {}
@@ -89,7 +89,7 @@ fn exclusively<F: Future<Output = ()> + Send + 'static>(
 }
 
 /// Registers a new disk. With the `id` 0, the cluster assigns one.
-async fn register(cluster: &Cluster, id: u64, duty: Duty) -> u64 {
+async fn register(cluster: &Cluster, (id, former_id): (u64, u64), duty: Duty) -> u64 {
     let placement = Placement {
         control_only: duty == Duty::Control,
         ..Placement::default()
@@ -103,6 +103,7 @@ async fn register(cluster: &Cluster, id: u64, duty: Duty) -> u64 {
         }),
         placement: Some(placement.encode_to_vec().into()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        former_id,
         ..RegisterRequest::default()
     };
     at_leader(cluster, |leader| async move {
@@ -117,8 +118,13 @@ async fn register(cluster: &Cluster, id: u64, duty: Duty) -> u64 {
 }
 
 /// `muster node --join`.
-async fn join(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], duty: Duty) -> u64 {
-    let node = register(cluster, 0, duty).await;
+async fn join(
+    cluster: &Arc<Cluster>,
+    gateways: &[Arc<Gateway>],
+    duty: Duty,
+    former_id: u64,
+) -> u64 {
+    let node = register(cluster, (0, former_id), duty).await;
     cluster.add(node, duty);
     cluster.start(node).await;
     gateways.iter().for_each(|gateway| gateway.hold_line(node));
@@ -196,7 +202,7 @@ pub fn resize(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], node: u64) {
     };
     exclusively(cluster, |cluster| async move {
         if grows {
-            join(&cluster, &gateways, duty).await;
+            join(&cluster, &gateways, duty, 0).await;
             apply_plans(&cluster).await;
         } else {
             remove(&cluster, node).await;
@@ -209,7 +215,7 @@ pub fn replace(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], gone: u64) {
         return;
     };
     exclusively(cluster, |cluster| async move {
-        join(&cluster, &gateways, duty).await;
+        join(&cluster, &gateways, duty, 0).await;
         remove(&cluster, gone).await;
     });
 }
@@ -226,10 +232,21 @@ pub fn lose_disk(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], gone: u64) {
             cluster.add(gone, duty);
             return cluster.start(gone).await;
         }
-        let by = join(&cluster, &gateways, duty).await;
+        let by = join(&cluster, &gateways, duty, 0).await;
         remove(&cluster, gone).await;
         cluster.watch.note(Fact::Replaced { gone, by });
     });
+}
+
+/// Empties a node's disk, and starts it again as it was started before.
+pub async fn wipe(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], gone: u64) {
+    let Some(duty) = cluster.duty(gone) else {
+        return;
+    };
+    cluster.end(gone, End::DiskLost);
+    stay_down(cluster).await;
+    let by = join(cluster, gateways, duty, gone).await;
+    cluster.watch.note(Fact::Replaced { gone, by });
 }
 
 async fn stay_down(cluster: &Cluster) {

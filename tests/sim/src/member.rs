@@ -4,16 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
 
 use control::Context;
+use futures::FutureExt;
+use membership::contacts::{self, Contacts};
 use membership::{ChangeError, NodeId, Peers, Transfers, handover, observe, reconcile};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, EmptyNode, Instant};
 use partition::client::Partitions;
+use partition::clock::Clock;
 use partition::ledger::Log;
 use partition::runtime::every;
 use proto::cluster::change_request::Change;
-use proto::cluster::{GroupDescription, NodeDescription, Voters};
+use proto::cluster::{GroupDescription, HelloReply, NodeDescription, Voters};
 use tonic::Status;
 
 use crate::cluster::{Cluster, Group, Process};
@@ -21,7 +25,7 @@ use crate::fault::Fault;
 use crate::invariants::Fact;
 use crate::network::{CALL_MS, Place};
 use crate::time::{now_ms, sleep_ms, within_ms};
-use crate::types::GroupId;
+use crate::types::{CONTROL, GroupId};
 
 /// A member that lags by fewer entries has caught up. Simulated logs are short, so this is far below a node's limit.
 pub const LAG_ENTRIES_MAX: u64 = 10;
@@ -32,11 +36,15 @@ const CONTROL_LEADER_MS: u64 = 6_000;
 const CHANGE_MS: u64 = 10_000;
 const COLLECT_MS: u64 = 10_000;
 
+/// Far below a node's ten minutes, so that repairs fit into a world. Still longer than any restart or freeze there.
+pub const REPAIR_AFTER_MS: u64 = 30_000;
+
 pub struct Member {
     cluster: Arc<Cluster>,
     process: Arc<Process>,
     context: Context,
     transfers: Transfers,
+    contacts: Contacts,
     started_ms: u64,
     control_leader_seen_ms: AtomicU64,
     /// A node makes one change at a time in each group.
@@ -52,6 +60,7 @@ impl Member {
             process: process.clone(),
             context,
             transfers: Transfers::default(),
+            contacts: Contacts::new(Duration::from_millis(REPAIR_AFTER_MS)),
             started_ms: now_ms(),
             control_leader_seen_ms: now_ms().into(),
             changing: Cluster::groups().map(|id| (id, ().into())).collect(),
@@ -61,7 +70,9 @@ impl Member {
         let (this, life) = (member.clone(), process.life.clone());
         process.spawn(async move {
             let resign = |()| handover::resign_if_unfit(&*this);
+            let probe = |()| membership::probe(&*this).map(drop);
             futures::join!(
+                every(contacts::PROBE_INTERVAL, life.clone(), (), probe),
                 reconcile::run(&*this, life.clone()),
                 every(handover::FITNESS_INTERVAL, life, (), resign),
                 this.stop_moved_replicas(),
@@ -79,8 +90,7 @@ impl Member {
             sleep_ms(COLLECT_MS).await;
             let nodes = observe::nodes(self).await;
             for replica in Cluster::partitions().map(|id| self.process.group(id)) {
-                let group = membership::GroupId(replica.id.0);
-                if observe::has_moved(&nodes, group, replica.term(), self.id()) {
+                if observe::has_moved(&nodes, &self.describe(replica), self.id()) {
                     replica.set_running(false);
                 }
             }
@@ -101,9 +111,13 @@ impl Member {
             self.has_bug(Fault::LearnerPresumedCaughtUp)
                 || matched.is_some_and(|last| last.index + LAG_ENTRIES_MAX > last_log)
         });
-        let unreachable = metrics.heartbeat.iter().flatten().filter(|(_, seen)| {
-            seen.as_ref()
-                .is_none_or(|at| at.elapsed().as_millis() > UNREACHABLE_MS)
+        let unreachable = metrics.heartbeat.iter().flatten().filter(|(node, seen)| {
+            let is_presumed = self.has_bug(Fault::LearnerPresumedCaughtUp)
+                && !members.voter_ids().any(|it| it == **node);
+            !is_presumed
+                && seen
+                    .as_ref()
+                    .is_none_or(|at| at.elapsed().as_millis() > UNREACHABLE_MS)
         });
         let halves = members.get_joint_config();
         let joint = halves.iter().filter(|_| halves.len() > 1);
@@ -241,6 +255,14 @@ impl Peers for Member {
         &self.transfers
     }
 
+    fn contacts(&self) -> &Contacts {
+        &self.contacts
+    }
+
+    fn clock(&self) -> &Clock {
+        &self.process.clock
+    }
+
     fn addresses(&self) -> BTreeMap<NodeId, String> {
         let documents = self.process.documents.read();
         let ids = documents.nodes.keys().chain([&self.process.node]);
@@ -249,7 +271,15 @@ impl Peers for Member {
 
     fn status(&self) -> NodeDescription {
         let replicas = Cluster::groups().map(|id| self.process.group(id));
+        let control = self.process.group(CONTROL);
+        let (leader, voters) = (
+            control.leader().unwrap_or(0),
+            Vec::from_iter(control.voters()),
+        );
         NodeDescription {
+            unreachable: !self.has_bug(Fault::ClosedPortUnnoticed)
+                && self.contacts.is_unreachable(self.id(), leader, &voters),
+            clock_ahead_ms: self.process.clock.ahead_ms(),
             node: self.process.node,
             running_ms: now_ms() - self.started_ms,
             groups: replicas
@@ -274,6 +304,18 @@ impl Peers for Member {
                 Some(server.member.status())
             })
             .await
+    }
+
+    async fn hello(&self, node: NodeId) -> Option<HelloReply> {
+        let link = (Place::Node(self.process.node), node.0);
+        let call = self.cluster.call(CALL_MS, link, |server| async move {
+            Some(HelloReply {
+                unreached: server.member.contacts.unreached(),
+                clock: Some(server.process.clock.reading()),
+                ..HelloReply::default()
+            })
+        });
+        call.await
     }
 
     async fn change(

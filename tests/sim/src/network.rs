@@ -22,6 +22,8 @@ pub const CALL_MS: u64 = 1_000;
 struct Links {
     /// From, to.
     cut: BTreeSet<(Place, Place)>,
+    /// As by a firewall: the first cannot call the second, but answers its calls.
+    blocked: BTreeSet<(Place, Place)>,
     /// Who stands still, and until when.
     frozen: BTreeMap<Place, u64>,
     /// One message in so many is lost; 0: none.
@@ -62,6 +64,17 @@ impl Network {
         }
     }
 
+    /// Drops the connections that `caller` opens to `callee`.
+    pub fn block(&self, caller: Place, callee: Place) {
+        if caller != callee {
+            self.links().blocked.insert((caller, callee));
+        }
+    }
+
+    fn is_blocked(&self, caller: Place, callee: Place) -> bool {
+        self.links().blocked.contains(&(caller, callee))
+    }
+
     pub fn weather(&self, lost_in: u64, delay_ms_max: u64) {
         let mut links = self.links();
         (links.lost_in, links.delay_ms_max) = (lost_in, delay_ms_max);
@@ -77,10 +90,14 @@ impl Network {
         frozen.get(&place).is_some_and(|until| now_ms() < *until)
     }
 
-    /// Whether a call between the two would be answered now.
+    /// Whether a call from `a` to `b` would be answered now.
     pub fn connects(&self, a: Place, b: Place) -> bool {
         let is_cut = |from, to| self.links().cut.contains(&(from, to));
-        !(is_cut(a, b) || is_cut(b, a) || self.is_frozen(a) || self.is_frozen(b))
+        !(is_cut(a, b)
+            || is_cut(b, a)
+            || self.is_blocked(a, b)
+            || self.is_frozen(a)
+            || self.is_frozen(b))
     }
 
     /// Returns when this place does not stand still.
@@ -94,6 +111,7 @@ impl Network {
     pub fn heal(&self) {
         let mut links = self.links();
         links.cut.clear();
+        links.blocked.clear();
         links.frozen.clear();
         (links.lost_in, links.delay_ms_max) = (0, 5);
     }
@@ -136,7 +154,7 @@ impl Network {
     ) -> impl Future<Output = Option<T>> + Send {
         let work = Box::pin(work);
         let exchange = async move {
-            if !self.carry(from, to).await {
+            if !self.carry(from, to).await || self.is_blocked(from, to) {
                 return std::future::pending().await;
             }
             let answer = spawn(work).await.flatten();

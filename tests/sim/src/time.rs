@@ -1,12 +1,16 @@
 //! Virtual time, in milliseconds since the world began.
 
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::runtime::{SimInstant, SimRuntime};
 use futures::future::BoxFuture;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::async_runtime::Instant;
+use partition::clock::{Clock, Source};
 
 use crate::chance::Chance;
 
@@ -47,7 +51,7 @@ pub fn spawn<T: Send + 'static>(
 /// Wall time when the world began.
 const BEGAN_MS: u64 = 1_700_000_000_000;
 
-/// Wall time, the same on all nodes.
+/// The true wall time.
 pub fn wall_ms() -> u64 {
     BEGAN_MS + SKIPPED_MS.get() + now_ms()
 }
@@ -57,7 +61,29 @@ pub fn skip_ms(ms: u64) {
     SKIPPED_MS.set(SKIPPED_MS.get() + ms);
 }
 
+/// A host's clocks. Its system's clock is so many milliseconds ahead of the true time.
+pub struct Host(pub Arc<AtomicI64>);
+
+impl Source for Host {
+    fn monotonic_ms(&self) -> i64 {
+        wall_ms() as i64
+    }
+
+    fn system_ms(&self) -> i64 {
+        self.monotonic_ms() + self.0.load(Relaxed)
+    }
+}
+
+/// The server's code reads this clock while `work` runs. Otherwise it gets the true time.
+pub fn with_clock<T>(clock: &Arc<Clock>, work: impl FnOnce() -> T) -> T {
+    let outer = CLOCK.replace(Some(clock.clone()));
+    let output = work();
+    CLOCK.set(outer);
+    output
+}
+
 thread_local! {
+    static CLOCK: RefCell<Option<Arc<Clock>>> = const { RefCell::new(None) };
     static ENTROPY: RefCell<Chance> = RefCell::new(Chance::new(0));
     static BATCH: Cell<usize> = const { Cell::new(0) };
     static SKIPPED_MS: Cell<u64> = const { Cell::new(0) };
@@ -80,7 +106,18 @@ impl partition::runtime::Runtime for Virtual {
     }
 
     fn wall_ms(&self) -> u64 {
-        wall_ms()
+        CLOCK.with_borrow(|clock| clock.as_ref().map_or_else(wall_ms, |it| it.now_ms()))
+    }
+
+    fn confirmed_ms(&self) -> Option<u64> {
+        CLOCK.with_borrow(|clock| {
+            Some(
+                clock
+                    .as_ref()
+                    .filter(|it| !it.is_confirmed())?
+                    .confirmed_ms(),
+            )
+        })
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -1,6 +1,7 @@
 //! What goes wrong: processes die, the power fails, links break, messages are lost, disks are slow.
 
 pub(crate) mod regions;
+mod repair;
 
 use std::sync::Arc;
 
@@ -38,7 +39,13 @@ enum Trouble {
     Replace,
     /// A node and its disk are gone for good; another one takes its place.
     DiskLost,
+    /// A node restarts with a clock that is hours off.
+    WrongClock,
     // ---- links ----
+    /// A firewall drops the connections that other nodes open to this one.
+    PortClosed,
+    /// Or those that one node opens to another.
+    OneWayRule,
     /// A node that nobody hears.
     Mute,
     /// A node that hears nobody.
@@ -62,7 +69,8 @@ enum Trouble {
 use Trouble::{
     Alone, Apart, Blackout, BlackoutUnderLoad, Deaf, Delay, DiskLost, Freeze, GatewayFreezes,
     GatewayRestarts, GatewaysRestart, Island, Kill, LeadMoves, LeadersApart, Loss, Mute, NoGateway,
-    OneWay, Outage, PowerCut, Replace, Resize, Restart, SlowDisk,
+    OneWay, OneWayRule, Outage, PortClosed, PowerCut, Replace, Resize, Restart, SlowDisk,
+    WrongClock,
 };
 
 const NODES: &[Trouble] = &[
@@ -78,8 +86,20 @@ const NODES: &[Trouble] = &[
     Resize,
     Replace,
     DiskLost,
+    WrongClock,
 ];
-const LINKS: &[Trouble] = &[Mute, Deaf, OneWay, Apart, LeadersApart, Alone, Loss, Delay];
+const LINKS: &[Trouble] = &[
+    PortClosed,
+    OneWayRule,
+    Mute,
+    Deaf,
+    OneWay,
+    Apart,
+    LeadersApart,
+    Alone,
+    Loss,
+    Delay,
+];
 const GATEWAYS: &[Trouble] = &[NoGateway, GatewayRestarts, GatewaysRestart, GatewayFreezes];
 
 /// Nodes are down for so long, at most.
@@ -97,6 +117,8 @@ const ISLAND_MS: u64 = 45_000;
 /// A process stands still for so long, at most: longer than leases, and than who is silent takes to be lost.
 const STILL_MS: u64 = 25_000;
 
+const HOUR_MS: i64 = 3_600_000;
+
 /// Slow disks are so much slower.
 const SLOWNESS: u64 = 60;
 
@@ -111,6 +133,8 @@ pub enum Theme {
     Islands,
     /// Planned changes on a healthy cluster.
     Maintenance,
+    /// Unfit, dead, flapping and wiped nodes, with no operator. Use `Plan::with_repairs`.
+    Repairs,
     /// Half of the controller's requests for a count are lost, so a partition keeps a quota that was to be withdrawn.
     LostCounts,
     /// Nothing at all, but for messages that agents lose.
@@ -120,6 +144,9 @@ pub enum Theme {
 
 /// Makes trouble until then, and mends everything.
 pub async fn run(cluster: Arc<Cluster>, gateways: Vec<Arc<Gateway>>, theme: Theme, until_ms: u64) {
+    if theme == Theme::Repairs {
+        return Box::pin(repair::run(cluster, gateways)).await;
+    }
     if theme == Theme::Maintenance {
         cluster.watch.note(Fact::Faultless);
     }
@@ -171,7 +198,7 @@ impl Theme {
             Theme::Links => LINKS.to_vec(),
             Theme::Islands => vec![Island, LeadMoves, GatewayRestarts, Delay],
             Theme::Maintenance => vec![Restart, Restart, Resize, Replace, LeadMoves],
-            Theme::Calm | Theme::LostCounts => vec![],
+            Theme::Calm | Theme::LostCounts | Theme::Repairs => vec![],
             Theme::Leaders => vec![
                 LeadersApart,
                 LeadersApart,
@@ -189,6 +216,7 @@ fn mend(cluster: &Cluster) {
     cluster.watch.note(Fact::Mended);
     for node in cluster.node_ids() {
         cluster.slow_down(node, 1);
+        cluster.set_clock(node, 0);
     }
 }
 
@@ -241,6 +269,15 @@ async fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble
             unheard(gateway, ms);
         }
         SlowDisk => cluster.slow_down(one, SLOWNESS),
+        WrongClock => {
+            // One clock at a time, because a majority with the same wrong time would be believed.
+            nodes.iter().for_each(|node| cluster.set_clock(*node, 0));
+            let hours = cluster.watch.chance().pick(&[9, -9]);
+            cluster.set_clock(one, hours * HOUR_MS);
+            fall(cluster, one, End::Kill);
+        }
+        PortClosed => everybody().for_each(|node| network.block(node, here)),
+        OneWayRule => network.block(here, there),
         Mute => everybody().for_each(|node| network.cut(here, node)),
         Deaf => everybody().for_each(|node| network.cut(node, here)),
         OneWay => network.cut(here, there),

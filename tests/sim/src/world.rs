@@ -113,6 +113,16 @@ impl Plan {
         }
     }
 
+    /// The faults take as long as they need, and the world goes on until they are over.
+    pub fn with_repairs(seed: u64) -> Self {
+        Plan {
+            theme: Theme::Repairs,
+            trouble_ms: 60_000,
+            rest_within_ms: 400_000,
+            ..Plan::of(seed)
+        }
+    }
+
     /// An overlay passes through two stages, which takes longer than one family's rollout.
     pub fn with_overlay(seed: u64) -> Self {
         let plan = Plan::of(seed);
@@ -238,6 +248,11 @@ impl Watch {
         *peak = count.max(*peak);
     }
 
+    /// How often this has happened so far.
+    pub fn seen(&self, what: &str) -> u64 {
+        self.book().checker.seen.get(what).copied().unwrap_or(0)
+    }
+
     /// The number of a new proposal.
     pub fn next_change(&self) -> u64 {
         let mut book = self.book();
@@ -293,10 +308,17 @@ pub fn run(plan: Plan) -> Report {
     let watch = Watch::new(&plan, false);
     let mut runtime = SimRuntime::with_seed(plan.seed);
     crate::time::simulate(plan.seed, 4);
-    let nodes = match plan.dedicated {
+    let mut nodes = match plan.dedicated {
         true => [[Duty::Control; 3], [Duty::Partitions; 3]].concat(),
         false => vec![Duty::All; if plan.seed % 5 == 4 { 5 } else { 3 }],
     };
+    // A spare.
+    nodes.extend(
+        nodes
+            .last()
+            .copied()
+            .filter(|_| plan.theme == Theme::Repairs),
+    );
     let cluster = Cluster::new(watch.clone(), &nodes);
     runtime.block_on(live(plan, Arc::clone(&cluster)));
     cluster.forget();

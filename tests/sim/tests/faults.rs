@@ -86,6 +86,16 @@ fn a_voter_removed_before_its_replacement_has_caught_up_is_caught() {
 }
 
 #[test]
+fn a_leader_that_keeps_leading_behind_a_closed_port_is_caught() {
+    is_caught_in(
+        SEEDS,
+        Plan::with_repairs,
+        Fault::ClosedPortUnnoticed,
+        Invariant::Fit,
+    );
+}
+
+#[test]
 fn state_without_its_index_is_caught() {
     is_caught_by(Fault::ApplyWithoutIndex, Theme::Nodes, Invariant::SameState);
 }

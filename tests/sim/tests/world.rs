@@ -85,6 +85,22 @@ fn invariants_hold_after_each_event_of_an_overlays_rollout() {
     }
 }
 
+#[test]
+fn invariants_hold_after_each_event_while_the_cluster_repairs_itself() {
+    let mut seen = BTreeMap::<&str, u64>::new();
+    for seed in seeds(10) {
+        let report = run(Plan::with_repairs(seed));
+        assert!(report.broken.is_none(), "seed {seed}: {:?}", report.broken);
+        for (what, times) in report.seen {
+            *seen.entry(what).or_default() += times;
+        }
+    }
+    println!("{seen:?}");
+    for what in ["voters added", "nodes replaced", "completed"] {
+        assert!(seen.contains_key(what), "no {what}: {seen:?}");
+    }
+}
+
 /// Too few rollouts of troubled worlds get that far.
 #[test]
 fn invariants_hold_when_a_rollout_takes_agents_over() {

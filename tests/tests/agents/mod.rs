@@ -1,5 +1,6 @@
 //! The inventory: what agents report and run, who owns them, and what they deliver.
 
+mod archive;
 mod bridge;
 mod collector_upgrades;
 mod coverage;

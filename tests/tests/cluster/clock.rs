@@ -197,6 +197,7 @@ async fn a_clock_that_is_set_by_an_hour_under_the_leading_node_ends_no_offer_fre
     crowd.completes(&held).await;
     assert_eq!(crowd.offers(&frozen), FROZEN);
     crowd.assert_offers_are_explained();
+    drifts.is_ahead(0);
     crowd.cluster_is_whole().await;
     crowd.assert_nobody_was_lost().await;
     crowd.assert_audit_verifies();
@@ -212,8 +213,10 @@ async fn offers_that_are_open_keep_their_time_under_a_leader_whose_clock_is_an_h
         scene.of(other).is_ahead(seconds);
         scene.cluster.kill(&node(other));
         scene.cluster.again(&node(other), &binary());
-        scene.crowd.cluster_is_whole().await;
+        scene.cluster.is_ready(&node(other));
     }
+    // No two clocks agree, so each node may lead.
+    scene.crowd.cluster_is_whole().await;
     let mute = scene.store("mute", "mute", 30).await;
     let unanswered = scene.start_of("mute", "all").await;
     eventually(SOON, "offers to be open", async || {

@@ -11,6 +11,7 @@ use proto::cluster::peer_client::PeerClient;
 use proto::edge::FOR_NODE_HEADER;
 use proto::opamp::{AgentCapabilities, RemoteConfigStatuses, ServerToAgent};
 use system_tests::api::Api;
+use system_tests::by_hand::arrange;
 use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, LOST_AFTER, NODE, PATIENCE, deposed};
 use system_tests::grants::{Act, Acts, unexplained};
@@ -628,25 +629,23 @@ async fn replicas_are_compared_and_found_to_be_the_same_while_agents_poll() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_lost_its_disk_is_refused_under_its_old_number() {
-    let cluster = Cluster::start(&NODE, &[]);
+async fn a_node_that_lost_its_disk_joins_again_with_its_certificate() {
+    let cluster = Cluster::start_with(&["--certificates"], &NODE, &[]);
     let described = cluster.described();
-    eventually(PATIENCE, "every node to have registered", async || {
-        let audit = Api::new(described.gateways[0].api).audit("node/").await;
-        holds(audit.len() == 3, audit.len())
-    })
-    .await;
+    let crowd = Crowd::of(4, cluster.http_urls(), described.gateways[0].api).await;
+    crowd.is_voted_by(&[1, 2, 3]).await;
+
     let lost = described.nodes.iter().find(|node| node.id == 3).unwrap();
     cluster.lose_data(3);
     assert!(signal(lost.pid, Signal::KILL));
-    eventually(PATIENCE, "the node to be refused", async || {
-        let log = cluster.log("node-3");
-        holds(
-            log.contains("node 3 has had another data directory") && log.contains("--join"),
-            &log,
-        )
-    })
-    .await;
+    crowd.is_voted_by(&[1, 2, 103]).await;
+
+    // Gateways and peers accept it as a leader too.
+    arrange(&crowd.cli);
+    let view = crowd.api.cluster().await.unwrap();
+    assert!(view.groups.iter().any(|it| it.leader == 103), "{view:?}");
+    crowd.assert_nobody_was_lost().await;
+    crowd.fleet.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -664,9 +663,9 @@ async fn a_node_that_lost_its_disk_while_all_were_down_does_not_found_the_cluste
     for node in described.nodes.iter().rev() {
         assert!(signal(node.pid, Signal::KILL));
     }
-    eventually(PATIENCE, "the node to be refused", async || {
+    eventually(PATIENCE, "the node to get a new ID", async || {
         let log = cluster.log("node-3");
-        holds(log.contains("node 3 has had another data directory"), &log)
+        holds(log.contains("node=103"), &log)
     })
     .await;
     let cli = cluster.cli();

@@ -13,12 +13,14 @@ use proto::api::{ApplyRequest, GetFamilyRequest, Manifest, RolloutVerb};
 use system_tests::apart::{Apart, GATEWAYS};
 use system_tests::api::Api;
 use system_tests::api::cause;
+use system_tests::by_hand::node;
 use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::history::{History, Op, Outcome, Seen};
 use system_tests::manifest::{config, family, role};
 use system_tests::network::in_own_network;
 use system_tests::process::{Signal, signal};
+use system_tests::server::binary;
 use system_tests::states::StateName;
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
@@ -244,7 +246,12 @@ fn checker() -> PathBuf {
 }
 
 /// Clients at all of these gateways for the time of a run, and a rollout of what the crowd has stored: it soaks for longer.
-async fn clients(crowd: &Crowd, gateways: &[SocketAddr], history: &History) -> Vec<JoinHandle<()>> {
+async fn clients(
+    crowd: &Crowd,
+    gateways: &[SocketAddr],
+    history: &History,
+    run: Duration,
+) -> Vec<JoinHandle<()>> {
     let client = |number: usize| Client::new(number, gateways[number % gateways.len()], history);
     let rollout = crowd.api.start("edge", "canary").await.unwrap().id;
     crowd.converge(&rollout, 1).await;
@@ -253,7 +260,7 @@ async fn clients(crowd: &Crowd, gateways: &[SocketAddr], history: &History) -> V
         .order(&rollout, Op::Pause, "first".to_owned())
         .await;
     assert_eq!(paused, Outcome::Ok);
-    let until = Instant::now() + RUN;
+    let until = Instant::now() + run;
     let run = |number| match number < CLIENTS {
         true => tokio::spawn(client(number).run(until)),
         false => tokio::spawn(client(number).run_verbs(rollout.clone(), until)),
@@ -293,7 +300,7 @@ async fn clients_at_all_gateways_see_one_history_while_leaders_are_killed_and_fr
     let history = History::default();
     let crowd = Crowd::of(2, cluster.http_urls(), gateways[0]).await;
     crowd.store(&cluster.write("edge.yaml", ""), "one").await;
-    let clients = clients(&crowd, &gateways, &history).await;
+    let clients = clients(&crowd, &gateways, &history, RUN).await;
 
     tokio::time::sleep(RUN / 6).await; // the run is about time: some of it before, between and after
     let killed = cluster.leader("control", PATIENCE).await;
@@ -307,6 +314,38 @@ async fn clients_at_all_gateways_see_one_history_while_leaders_are_killed_and_fr
     is_one_history(clients, &history, &checker).await;
     crowd.fleet.stop().await;
     cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_see_one_history_while_a_dead_node_and_a_wiped_one_are_replaced() {
+    let checker = checker();
+    let (mut cluster, crowd) = super::repair::with_a_spare(2, &[]).await;
+    let history = History::default();
+    crowd.store(&cluster.path("edge.yaml"), "one").await;
+    let gateways = ["gateway-1", "gateway-2"].map(|it| cluster.address(it));
+    let clients = clients(&crowd, &gateways, &history, 3 * RUN).await;
+
+    let killed = crowd.api.leader("control", PATIENCE).await;
+    let mut voters = Vec::from_iter((1..=4).filter(|it| *it != killed));
+    let began = Instant::now();
+    cluster.kill(&node(killed));
+    crowd.is_voted_by(&voters).await;
+    println!("a dead node was replaced in {:.1?}", began.elapsed());
+
+    let wiped = crowd.api.leader("control", PATIENCE).await;
+    voters.retain(|it| *it != wiped);
+    voters.push(wiped + 100);
+    let began = Instant::now();
+    cluster.kill(&node(wiped));
+    std::fs::remove_dir_all(cluster.path(&node(wiped))).unwrap();
+    cluster.again(&node(wiped), &binary());
+    crowd.is_voted_by(&voters).await;
+    println!("a wiped node was replaced in {:.1?}", began.elapsed());
+
+    assert!(!clients.iter().any(JoinHandle::is_finished));
+    is_one_history(clients, &history, &checker).await;
+    crowd.assert_audit_verifies();
+    crowd.fleet.stop().await;
 }
 
 #[test]
@@ -328,7 +367,7 @@ fn clients_see_one_history_while_control_leaders_without_partitions_are_cut_off(
 async fn cut_off_leaders(scene: Apart, checker: &Path) {
     let history = History::default();
     scene.store("one").await;
-    let clients = clients(&scene, &GATEWAYS.map(Apart::api), &history).await;
+    let clients = clients(&scene, &GATEWAYS.map(Apart::api), &history, RUN).await;
     tokio::time::sleep(RUN / 6).await; // as above
     // Who asks it reads what was true before, unless it knows that it may not answer. First nobody hears it, then it
     // hears nobody, then both.

@@ -245,8 +245,13 @@ async fn founders_that_have_lost_their_disks_found_no_cluster_beside_the_one_tha
     tokio::time::sleep(Duration::from_secs(8)).await;
     cluster.again(&node(3), &binary());
     for id in [1, 2] {
-        cluster.fails(&node(id));
         cluster.has_logged(&node(id), PATIENCE, &["has had another data directory"]);
+    }
+
+    // Without a quorum nobody can replace them, so they wait for an operator's rescue.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    for id in [1, 2] {
+        assert!(!cluster.path(&node(id)).join("node.json").exists());
     }
 }
 
@@ -286,9 +291,7 @@ async fn what_one_process_has_goes_on_as_a_cluster_that_it_founds_alone() {
     // Its disk is replaced, and it is started as it was: it founds nothing beside what the others have.
     std::fs::remove_dir_all(cluster.path(&node(1))).unwrap();
     cluster.again(&node(1), &binary());
-    cluster.fails(&node(1));
-    let says = ["node 1 has had another data directory", "--join"];
-    cluster.has_logged(&node(1), PATIENCE, &says);
+    crowd.is_voted_by(&[2, 3, 101]).await;
     let hash = crowd.store(&cluster.path("edge.yaml"), "one").await;
     let id = crowd.api.start("edge", "quick").await.unwrap().id;
     crowd.completes(&id).await;
@@ -370,7 +373,12 @@ async fn a_node_joins_with_the_certificate_of_any_unused_id() {
             protocol: proto::protocol::HIGHEST,
             ..Caller::default()
         });
-        let greeted = peer.hello(HelloRequest { caller }).await;
+        let greeted = peer
+            .hello(HelloRequest {
+                address: String::new(),
+                caller,
+            })
+            .await;
         assert_eq!(greeted.is_ok(), is_believed, "{greeted:?}");
         let mut passed_on = tonic::Request::new(ListAgentsRequest::default());
         passed_on.metadata_mut().insert(BY_NODE_HEADER, says.into());

@@ -97,4 +97,8 @@ fn every_alert_has_a_runbook_and_a_test_that_fires_it() {
     assert_eq!(alerts, after("docs/operate/runbooks.md", "### "));
     let tests = "deploy/monitoring/alerts.test.yaml";
     assert_eq!(alerts, after(tests, "- name: fires "));
+
+    let expected = after(tests, r#"exp_samples: [{labels: '{alertname=""#);
+    let fired = (expected.iter()).filter_map(|it| it.strip_suffix(r#""}', value: 1}]"#));
+    assert_eq!(alerts, fired.map(str::to_owned).collect());
 }

@@ -1,6 +1,7 @@
 //! Running the server: its process, monitoring, retention, backups and upgrades.
 
 mod backup;
+mod events;
 mod metrics;
 mod monitoring;
 pub mod notifications;

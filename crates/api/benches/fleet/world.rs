@@ -30,6 +30,7 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         ..partition::Config::default()
     };
     let config = Config {
+        data_dir: dir.to_owned(),
         commit: "",
         store: node::open(dir, false).await.expect("a store"),
         cluster: None,
@@ -41,6 +42,8 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         package_hosts: vec![],
         installation: String::new(),
         keep_absent: None,
+        archive_after: NEVER,
+        repair_after: NEVER,
         keep_storage_format: false,
     };
     Node::start(config).await.expect("a node")

@@ -1,6 +1,7 @@
 //! The agent service: queries about the fleet, and operator actions on agents.
 
 mod addons;
+mod archive;
 mod bridge;
 mod changes;
 mod counts;

@@ -227,6 +227,16 @@ impl Api {
         &self,
         request: &api::ListAgentsRequest,
     ) -> Result<api::ListAgentsResponse, Status> {
+        if request.attributes.len() > ATTRIBUTES_MAX {
+            return Err(Status::invalid_argument(format!(
+                "{} attributes were asked for: name at most {ATTRIBUTES_MAX}",
+                request.attributes.len()
+            )));
+        }
+        if request.state == super::archive::ARCHIVED {
+            return self.archived(request);
+        }
+
         let (scan, cursor) = self.scan_query(request)?;
         let by = scan.by.as_str();
         let replies = self.node.gather_each(&scan);
@@ -243,13 +253,20 @@ impl Api {
         }
         let ranks = found.first.iter().zip(partitions);
         let queries: Vec<_> = ranks.map(|((_, uid), at)| (at, Describe(*uid))).collect();
+        let replies = self.node.scatter(&queries);
+        let gone = (replies.iter().zip(&queries)).filter(|(reply, _)| matches!(reply, Some(None)));
+        let archived = self.archived_rows(gone.map(|(_, (at, query))| (*at, query.0)));
+        let former = |uid| {
+            archived
+                .get(&uid)
+                .map_or_else(|| deleted(uid), super::archive::view)
+        };
         let line =
             |(reply, (_, query)): (Option<Option<Described>>, &(usize, Describe))| match reply? {
                 Some(described) => Some(self.line(described, &scan.norms, &request.attributes)),
-                None => scan.members.is_some().then(|| deleted(query.0)),
+                None => scan.members.is_some().then(|| former(query.0)),
             };
-        let replies = self.node.scatter(&queries).into_iter();
-        let mut agents: Vec<_> = replies.zip(&queries).filter_map(line).collect();
+        let mut agents: Vec<_> = replies.into_iter().zip(&queries).filter_map(line).collect();
         if by == "seen" {
             agents.sort_by_key(|agent| match scan.descending {
                 true => u64::MAX - agent.last_seen_ms_ago,
@@ -280,12 +297,6 @@ impl Api {
             family,
             ..
         } = request;
-        if request.attributes.len() > ATTRIBUTES_MAX {
-            return Err(Status::invalid_argument(format!(
-                "{} attributes were asked for: name at most {ATTRIBUTES_MAX}",
-                request.attributes.len()
-            )));
-        }
         let filter = self
             .filter(selector, text, state)?
             .with_error(error)

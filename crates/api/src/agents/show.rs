@@ -22,9 +22,16 @@ use crate::Api;
 
 /// The caller adds the time since a connected agent was last seen, which only the partition leader knows.
 fn view(row: &Row, desired: &Desired, beside: StateContext) -> api::Agent {
+    api::Agent {
+        agent_state: typed::agent_state(state_of(row, desired, beside)).into(),
+        ..record_view(row)
+    }
+}
+
+/// The fields that depend on the agent's record alone.
+pub(super) fn record_view(row: &Row) -> api::Agent {
     let fact = |key: &str| row.get(key).unwrap_or("").to_owned();
     let delivery = row.delivery.as_deref();
-    let state = state_of(row, desired, beside);
     api::Agent {
         uid: row.uid.to_string(),
         name: row.name(),
@@ -35,7 +42,6 @@ fn view(row: &Row, desired: &Desired, beside: StateContext) -> api::Agent {
         healthy: row.counts_as_healthy(),
         health_status: row.health_status.to_string(),
         error: row.error().to_string(),
-        agent_state: typed::agent_state(state).into(),
         connection: typed::connection(row.link).into(),
         family: delivery.map(|d| d.family.to_string()).unwrap_or_default(),
         role: delivery.map(|d| d.role.to_string()).unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! Streams new audit entries, from now or from where an earlier watch stopped.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt};
 use node::client::ReadAudit;
@@ -11,13 +11,11 @@ use tonic::Status;
 
 use super::names;
 use crate::cursor::{Cursor, Position};
-use crate::watch::Watch;
+use crate::watch::{HEARTBEAT, Watch};
 use crate::{Api, details, heavy};
 
 /// The most entries of one group that a watch reads per poll.
 const BATCH: u64 = 10_000;
-/// A third of the 60 s after which load balancers typically close an idle connection.
-const HEARTBEAT: Duration = Duration::from_secs(20);
 
 struct Reader {
     filter: ListAuditRequest,

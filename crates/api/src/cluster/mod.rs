@@ -2,27 +2,25 @@
 
 mod recovery;
 mod regions;
-mod status;
-mod warnings;
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use control::ops::transaction::with_reason;
 use fleet::governance::actor::Act;
 use membership::observe::{self, Observed};
-use membership::{GroupState, Topology, plan, reconcile, registry};
+use membership::{GroupState, Topology, plan, reconcile, registry, repair};
 use node::Node;
 use node::backup::{self, send};
-use node::cluster::{abandon, lost_members};
+use node::cluster::{abandon, lost_members, status, warnings};
 use partition::control::IDENTITY_KEY;
-use partition::ledger::{act, entry, now_ms, once, put, table};
+use partition::ledger::{act, entry, now_ms, once, put, put_any, table};
 use primitives::digest::Digest;
 use primitives::wording::plural;
 use proto::api::cluster_service_server::ClusterService;
 use proto::api::{
     AbandonRegionRequest, AbandonRegionResponse, ApplyPlanRequest, BackupHeader, BackupPart,
-    BackupRequest, Cluster, ClusterPlan, ClusterProgress, GetClusterRequest, PlanClusterRequest,
-    RemoveNodeRequest, RemoveNodeResponse,
+    BackupRequest, Cluster, ClusterPlan, ClusterProgress, GetClusterRequest, HoldRepairRequest,
+    HoldRepairResponse, PlanClusterRequest, RemoveNodeRequest, RemoveNodeResponse, RepairHold,
 };
 use proto::store;
 use raft::{GroupId, NodeId};
@@ -31,11 +29,15 @@ use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Api, Reply, check_text_length, heavy};
+use super::details::bad_field;
+use super::{Api, Reply, check_text_length, heavy, storage_error};
 
 /// How long planning waits for leader elections to finish.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(250);
+
+/// A hold that is forgotten must end by itself.
+const HOLD_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
 /// The nodes' status reports: raw, as input for the planner, and as shown to operators.
 struct Survey {
@@ -48,15 +50,7 @@ struct Survey {
 impl ClusterService for Api {
     async fn get_cluster(&self, request: Request<GetClusterRequest>) -> Reply<Cluster> {
         self.require(&request, Act::Read)?;
-        let survey = self.survey().await;
-        let mut cluster = survey.status;
-        let advice = recovery::advice(&cluster);
-        cluster.remarks.splice(..0, advice);
-        let last = |id| self.node.last_expiring(id);
-        warnings::add_certificates(&mut cluster, &survey.found, last, now_ms());
-        warnings::add_disks(&mut cluster);
-        warnings::add_settings(&mut cluster, &self.node.control.read());
-        Ok(Response::new(cluster))
+        self.cluster_status().await.map(Response::new)
     }
 
     async fn plan_cluster(&self, request: Request<PlanClusterRequest>) -> Reply<ClusterPlan> {
@@ -74,12 +68,12 @@ impl ClusterService for Api {
         let unreachable = state
             .nodes
             .iter()
-            .filter(|(_, node)| !node.reachable && !node.removed)
+            .filter(|(_, node)| !node.reachable && !node.removed && !node.lost)
             .filter(|(node, _)| recovery::check_removal(&status, node.0).is_ok());
         let remarks = leaderless
             .map(|(group, _)| format!("{} has no leader and is skipped", group_name(group.0)))
             .chain(unreachable.map(|(NodeId(node), _)| {
-                format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
+                format!("node {node} is unreachable and keeps its replicas for now: if it is permanently lost, run `muster cluster remove {node}`")
             }))
             .chain(recovery::advice(&status))
             .chain(kept_votes(&state, &steps))
@@ -162,6 +156,44 @@ impl ClusterService for Api {
             .any(|found| found.id.0 == request.node && found.status.is_some());
         let remarks = self.size_warning(&found);
         Ok(Response::new(RemoveNodeResponse { answers, remarks }))
+    }
+
+    async fn hold_repair(&self, request: Request<HoldRepairRequest>) -> Reply<HoldRepairResponse> {
+        let actor = self.require(&request, Act::ManageCluster)?;
+        let HoldRepairRequest {
+            duration_ms,
+            reason,
+        } = request.into_inner();
+        check_text_length("reason", &reason)?;
+        if duration_ms > HOLD_MS_MAX {
+            let message = "repair can be held for at most 7 days: choose a shorter time, and hold it again later";
+            return Err(bad_field("duration_ms", "INVALID_DURATION", message));
+        }
+
+        let (action, detail) = match humantime::format_duration(Duration::from_millis(duration_ms))
+        {
+            _ if duration_ms == 0 => ("cluster.resume-repair", reason.clone()),
+            time => (
+                "cluster.hold-repair",
+                with_reason(format!("for {time}"), &reason),
+            ),
+        };
+        let event = act(&actor, action, "cluster".to_owned(), detail);
+        let hold = store::RepairHold {
+            until_ms: if duration_ms == 0 {
+                0
+            } else {
+                now_ms() + duration_ms
+            },
+            actor,
+            reason,
+        };
+        let write = put_any(table::REPAIR_HOLD, repair::HOLD_KEY, &hold);
+        self.commit_audited(String::new(), vec![write], event)
+            .await?;
+
+        let hold = self.repair_hold()?;
+        Ok(Response::new(HoldRepairResponse { hold }))
     }
 
     async fn abandon_region(
@@ -249,6 +281,25 @@ impl ClusterService for Api {
 }
 
 impl Api {
+    pub(crate) async fn cluster_status(&self) -> Result<Cluster, Status> {
+        let survey = self.survey().await;
+        let mut cluster = survey.status;
+        let advice = recovery::advice(&cluster);
+        cluster.remarks.splice(..0, advice);
+        warnings::add(&mut cluster, &self.node, &survey.found);
+        cluster.repair_hold = self.repair_hold()?;
+        Ok(cluster)
+    }
+
+    fn repair_hold(&self) -> Result<Option<RepairHold>, Status> {
+        let hold = repair::hold(&self.node.control_ledger).map_err(|it| storage_error(&it))?;
+        Ok(hold.map(|it| RepairHold {
+            until_ms: it.until_ms,
+            actor: it.actor,
+            reason: it.reason,
+        }))
+    }
+
     async fn survey(&self) -> Survey {
         let node = &self.node;
         let found = observe::nodes(&**node).await;
@@ -258,11 +309,7 @@ impl Api {
         if let Some(region) = state.layout.regions().first().filter(|_| is_displaced) {
             state.placements.entry(node.id()).or_default().region = region.name.clone();
         }
-        let ids = state.groups.keys();
-        let names: BTreeMap<u32, String> = ids.map(|id| (id.0, group_name(id.0))).collect();
-        let name = node.cluster.as_ref().map(|c| c.config.name.clone());
-        let mut status = status::view(name.unwrap_or_default(), &found, &names);
-        status.answered_by = node.id().0;
+        let mut status = status::of(node, &found);
         status.remarks = self.size_warning(&found);
         regions::describe(&mut status, &state);
         Survey {

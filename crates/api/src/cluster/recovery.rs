@@ -5,7 +5,7 @@ use proto::api::{Cluster, ClusterGroup, ClusterNode, ClusterRegion};
 use state::layout::{Layout, Region};
 use tonic::Status;
 
-use super::status::has_quorum;
+use node::cluster::status::has_quorum;
 
 /// How to restore lost quorums. The control group comes first, because no command can change the cluster without it.
 pub(super) fn advice(cluster: &Cluster) -> Vec<String> {

@@ -8,7 +8,7 @@ use primitives::wording::plural;
 use proto::api::{Cluster, ClusterGroup, ClusterRegion};
 use state::layout::{Layout, REGIONS_MAX, Region, partition_name};
 
-use super::status::has_quorum;
+use node::cluster::status::has_quorum;
 
 /// `cluster.groups` must be sorted by group ID.
 pub(super) fn describe(cluster: &mut Cluster, state: &Topology) {
@@ -233,6 +233,7 @@ mod tests {
         state.groups.insert(group_of(0), partition);
         for (id, placement) in (1..).zip(placements) {
             let responding = membership::NodeState {
+                lost: false,
                 is_cold: false,
                 reachable: true,
                 removed: false,

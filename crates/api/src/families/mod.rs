@@ -31,6 +31,17 @@ pub(super) fn reply(results: ops::Result<Vec<Outcome>>) -> Reply<api::ApplyRespo
     Ok(Response::new(api::ApplyResponse { results }))
 }
 
+/// Clients repeat such a call, which then stores nothing new and starts the remaining rollouts.
+fn interrupted(cause: ops::Error) -> Status {
+    tracing::debug!(
+        error = partition::chain(&cause),
+        "an activation was interrupted"
+    );
+    Status::unavailable(
+        "everything was stored, but the cluster's leader changed before every rollout had started: apply again",
+    )
+}
+
 impl Api {
     fn applier(&self, request: &Request<api::ApplyRequest>) -> Result<Operator, Status> {
         let operator = self.operator(request, Act::Edit)?;
@@ -67,7 +78,8 @@ impl FamilyService for Api {
             .await
             .map_err(status)?;
         if request.activate {
-            ops::activate(&self.node, request, &operator, &mut results).await;
+            let started = ops::activate(&self.node, request, &operator, &mut results);
+            started.await.map_err(interrupted)?;
         }
         reply(Ok(results))
     }

@@ -39,6 +39,18 @@ fn claim(level: ClaimLevel, subject: ClaimSubject, summary: impl Into<String>) -
     }
 }
 
+/// Nothing for a healthy cluster. Its first problem is the one that causes the others.
+pub fn of_cluster(cluster: &api::Cluster) -> Vec<Claim> {
+    let problem = cluster.waits_for.first().map(|it| {
+        let summary = format!("Muster's cluster is waiting for {it}");
+        claim(Error, ClaimSubject::Cluster, summary)
+    });
+    // A rolling restart that changes a flag causes a warning, and must not fail `status --check`.
+    let warning = (cluster.warnings.first())
+        .map(|it| claim(Info, ClaimSubject::Cluster, format!("Muster: {it}")));
+    problem.into_iter().chain(warning).collect()
+}
+
 /// `None` for no agents.
 fn about_agents(level: ClaimLevel, agents: u64, state: &str, summary: String) -> Option<Claim> {
     (agents > 0).then(|| Claim {

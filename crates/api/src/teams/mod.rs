@@ -14,7 +14,7 @@ use super::{Actor, Api, denied, details};
 use rules::Rule;
 pub(super) use scope::{
     check_apply, check_family, check_revision, covers_freeze, is_orphan, lists_rollout,
-    owns_family, reads_secrets_of, team_of,
+    owns_family, owns_rollout, reads_secrets_of, team_of,
 };
 
 pub struct Authorized {

@@ -87,7 +87,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "Enroll" => (Read, Enrolment),
         "GetCaller" | "ListPlans" | "GetSigningKey" => (Read, Shared),
         "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" | "DiffManifests"
-        | "ReviewContent" | "GetStatus" | "GetThroughput" => (Read, InHandler),
+        | "ReviewContent" | "WatchEvents" | "GetStatus" | "GetThroughput" => (Read, InHandler),
 
         "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
@@ -136,7 +136,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         | "RemoveWebhook" | "TestWebhook" | "AcceptToken" => (Edit, FleetOnly),
         "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
         | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
-        "ApplyPlan" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),
+        "ApplyPlan" | "HoldRepair" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),
         _ => return of_agent_method(method).or_else(|| of_overlay_method(method)).or_else(|| of_freeze_or_pin_method(method)),
     })
 }

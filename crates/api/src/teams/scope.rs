@@ -164,7 +164,11 @@ pub(crate) fn reads_secrets_of(
 
 /// As [`owns_family`]. Excludes rollouts from before the family was limited to the team, and those of a deleted family
 /// of the same name.
-fn owns_rollout(documents: &Documents, teams: Option<&Teams>, rollout: &store::Rollout) -> bool {
+pub(crate) fn owns_rollout(
+    documents: &Documents,
+    teams: Option<&Teams>,
+    rollout: &store::Rollout,
+) -> bool {
     teams.is_none_or(|teams| {
         owned(documents, teams, &rollout.family).is_some_and(|family| {
             let mut revisions = [rollout.from, rollout.to].into_iter();
@@ -490,10 +494,14 @@ impl<'a> Scope<'a> {
             _ => status,
         })?;
         let queries: Vec<_> = found.iter().map(|(at, uid)| (*at, GetRow(*uid))).collect();
-        for row in self.api.node.scatter(&queries) {
+        let rows = self.api.node.scatter(&queries);
+        let gone = (rows.iter().zip(&found)).filter(|(row, _)| matches!(row, Some(None)));
+        let archived = self.api.archived_rows(gone.map(|(_, agent)| *agent));
+        for (row, (_, uid)) in rows.iter().zip(&found) {
             let unreadable = || Status::unavailable("cannot read an agent's team: try again");
-            let row = row.ok_or_else(unreadable)?;
-            let team = row.as_ref().and_then(|row| Facts::label(row, TEAM_LABEL));
+            let row = row.as_ref().ok_or_else(unreadable)?;
+            let row = row.as_ref().or(archived.get(uid));
+            let team = row.and_then(|row| Facts::label(row, TEAM_LABEL));
             if !team.is_some_and(|team| self.teams.contains(team)) {
                 return Err(refuse(names));
             }

@@ -71,6 +71,21 @@ pub enum Command {
         #[arg(long)]
         yes: bool,
     },
+    /// Keep the cluster from repairing itself during maintenance: a silent node keeps its replicas, and one with an empty disk waits
+    #[command(
+        after_help = "Example:\n  muster cluster hold-repair --for 2h --reason 'new disks in rack 4'"
+    )]
+    HoldRepair {
+        /// How long, at most 7d
+        #[arg(long = "for", value_name = "DURATION", value_parser = proto::duration::parse)]
+        lasts: Duration,
+        /// Reason to show in the status
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
+    /// End a hold, so that the cluster repairs itself again
+    #[command(after_help = "Example:\n  muster cluster resume-repair")]
+    ResumeRepair,
     /// Permanently discard the partitions of a lost region, and remove its unreachable nodes
     #[command(after_help = ABANDON_EXAMPLES)]
     AbandonRegion {
@@ -118,6 +133,18 @@ pub async fn run(command: Command, connection: &Connection, out: Output) -> Resu
             let call = client.call(&action, Cluster::remove_node, &request);
             out.show(&call.await?, |response, _| render::removed(node, response))
         }
+        Command::HoldRepair { lasts, reason } => {
+            let duration_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
+            let request = api::HoldRepairRequest {
+                duration_ms,
+                reason,
+            };
+            hold_repair("hold repair", &request, &connect().await?, out).await
+        }
+        Command::ResumeRepair => {
+            let request = api::HoldRepairRequest::default();
+            hold_repair("resume repair", &request, &connect().await?, out).await
+        }
         Command::AbandonRegion {
             region,
             reason,
@@ -138,6 +165,19 @@ pub async fn run(command: Command, connection: &Connection, out: Output) -> Resu
             })
         }
     }
+}
+
+async fn hold_repair(
+    action: &str,
+    request: &api::HoldRepairRequest,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let response = client.call(action, Cluster::hold_repair, request).await?;
+    out.show(&response, |response, _| match &response.hold {
+        Some(hold) => render::repair_hold(hold),
+        None => "the cluster repairs itself".to_owned(),
+    })
 }
 
 /// Polls until the cluster is healthy or `wait` is over, and returns the last result.

@@ -6,13 +6,16 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use proto::api::{self, EventType, WebhookDeliveryState, WebhookFormat};
 use proto::operator::{SUBSCRIBABLE, type_name};
+use tokio::time::Instant;
+use tonic::Status;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Notifications, idempotency_key};
 use crate::operator::files;
+use crate::operator::watch::{Next, REOPEN, Retries};
 use crate::output::{Output, notice};
 use crate::render::notifications as render;
-use crate::render::text::clean;
+use crate::render::text::{clean, timestamp};
 
 const ADD_EXAMPLES: &str = "\
 Prints the signing secret, which cannot be shown again. The server's --webhook-hosts must allow the host.
@@ -20,6 +23,11 @@ Prints the signing secret, which cannot be shown again. The server's --webhook-h
 Examples:
   muster notifications add pager --url https://hooks.example.com/muster > pager.secret
   muster notifications add chat --url-file slack-url --format slack --events rollout.halted,approval.needed";
+
+const WATCH_EXAMPLES: &str = "\
+Examples:
+  muster notifications watch
+  muster notifications watch --events data.lost,cluster.unhealthy -o json";
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -40,6 +48,16 @@ pub enum Command {
     Test {
         /// Webhook name
         name: String,
+    },
+    /// Print the events that webhooks get as they happen, until interrupted
+    #[command(after_help = WATCH_EXAMPLES)]
+    Watch {
+        /// Comma-separated events to print [default: all]
+        #[arg(long, value_parser = events(), value_delimiter = ',', value_name = "EVENT")]
+        events: Vec<EventType>,
+        /// Begin after the event with this position, as `-o json` prints it [default: now]
+        #[arg(long, value_name = "POSITION")]
+        after: Option<String>,
     },
     /// List pending and recent deliveries, newest first
     #[command(
@@ -107,6 +125,13 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             out.show(&removed.await?, |_, _| format!("webhook {name} removed"))
         }
         Command::Test { name } => test(name, client, out).await,
+        Command::Watch { events, after } => {
+            let request = api::WatchEventsRequest {
+                types: events.into_iter().map(i32::from).collect(),
+                position: after.unwrap_or_default(),
+            };
+            watch(request, client, out).await
+        }
         Command::Deliveries { name, limit } => {
             let request = api::ListDeliveriesRequest {
                 webhook: name.unwrap_or_default(),
@@ -115,6 +140,53 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             };
             let list = client.call("list deliveries", Notifications::list_deliveries, &request);
             out.list(&list.await?, render::deliveries)
+        }
+    }
+}
+
+/// Goes on from the last position whenever the stream breaks. Returns only with an error.
+async fn watch(
+    mut request: api::WatchEventsRequest,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let (mut service, mut retries) = (client.service::<Notifications>(), Retries::default());
+    loop {
+        let token = client.token();
+        let ended = match service.watch_events(request.clone()).await {
+            Ok(mut stream) => loop {
+                let event = match stream.get_mut().message().await {
+                    Ok(Some(event)) => event,
+                    Ok(None) => break Status::unavailable("the server closed the watch"),
+                    Err(status) => break status,
+                };
+                retries.received();
+                if request.position.is_empty() {
+                    notice("waiting for events");
+                }
+                print(&event, out)?;
+                request.position = event.position;
+            },
+            Err(status) => status,
+        };
+
+        match retries.after(&ended, Instant::now()) {
+            Next::Reopen { first: true } => notice("connection to the server lost, retrying"),
+            Next::Reopen { first: false } => {}
+            Next::Renew if client.await_renewal(&token).await? => {}
+            Next::Renew | Next::Stop => return Err(client.failure("watch events", &ended)),
+        }
+        tokio::time::sleep(REOPEN).await;
+    }
+}
+
+fn print(event: &api::Event, out: Output) -> Result<(), Failure> {
+    match event.r#type() {
+        _ if event.r#type == 0 => Ok(()),
+        _ if out.is_machine_readable() => out.item(event),
+        kind => {
+            let (at, summary) = (timestamp(event.at_ms), clean(&event.summary));
+            out.text(&format!("{at}  {:17}  {summary}", type_name(kind)))
         }
     }
 }

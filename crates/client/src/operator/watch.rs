@@ -23,7 +23,7 @@ use crate::render::{Style, beside, frame, progress, rollout as render};
 /// A watch ends when its stream has failed for this long without a message in between.
 const GONE_MAX: Duration = Duration::from_secs(60);
 /// Pause before the stream is opened again.
-const REOPEN: Duration = Duration::from_secs(1);
+pub(super) const REOPEN: Duration = Duration::from_secs(1);
 /// After this much silence, piped output reports the waves that have not ended. It is longer than the default plan's soaks,
 /// and shorter than the ten minutes after which some CI systems end a silent job.
 const REPORT_EVERY: Duration = Duration::from_secs(7 * 60);
@@ -173,7 +173,7 @@ fn stopped(id: &str, status: &Status, client: &Client) -> Failure {
 
 /// Decides what follows the end of a stream.
 #[derive(Default)]
-struct Retries {
+pub(super) struct Retries {
     has_received: bool,
     /// The first failure since the last message. The silence before it does not count.
     failing_since: Option<Instant>,
@@ -182,21 +182,21 @@ struct Retries {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Next {
+pub(super) enum Next {
     Reopen { first: bool },
     Renew,
     Stop,
 }
 
 impl Retries {
-    fn received(&mut self) {
+    pub(super) fn received(&mut self) {
         *self = Retries {
             has_received: true,
             ..Retries::default()
         };
     }
 
-    fn after(&mut self, ended: &Status, now: Instant) -> Next {
+    pub(super) fn after(&mut self, ended: &Status, now: Instant) -> Next {
         use tonic::Code::*;
         let just_renewed = std::mem::take(&mut self.just_renewed);
         let is_temporary = match ended.code() {

@@ -13,8 +13,22 @@ pub fn status(cluster: &api::Cluster, style: &Style) -> String {
     let nodes = node_table(&cluster.nodes) + "\n" + &upkeep(cluster, style);
     let warning = |text: &String| format!("warning: {}\n", clean(text));
     let warnings: String = cluster.warnings.iter().map(warning).collect();
-    let summary = health(cluster) + &warnings + &notes(&cluster.remarks) + "\n";
+    let hold = cluster
+        .repair_hold
+        .as_ref()
+        .map(repair_hold)
+        .unwrap_or_default();
+    let summary = health(cluster) + &warnings + &hold + &notes(&cluster.remarks) + "\n";
     summary + &nodes + &regions(cluster) + &gateways(&cluster.gateways) + &groups(cluster, style)
+}
+
+pub fn repair_hold(hold: &api::RepairHold) -> String {
+    format!(
+        "repair is held until {} by {} ({}); end that with `muster cluster resume-repair`\n",
+        timestamp(hold.until_ms),
+        clean(&hold.actor),
+        or_dash(&hold.reason)
+    )
 }
 
 fn health(cluster: &api::Cluster) -> String {
@@ -35,8 +49,11 @@ fn node_table(nodes: &[api::ClusterNode]) -> String {
     let row = |node: &api::ClusterNode| {
         let state = match (node.answers, node.leaves) {
             (true, false) if node.slow => "slow disk",
+            (true, false) if node.unreachable => "unreachable",
+            (true, false) if node.clock_ahead_ms != 0 => "wrong clock",
             (true, false) => "answers",
             (true, true) => "leaves",
+            (false, false) if node.lost => "lost",
             (false, false) => "silent",
             (false, true) => "gone",
         };
@@ -305,6 +322,7 @@ mod tests {
             behind: 0,
         };
         let cluster = api::Cluster {
+            repair_hold: None,
             name: "prod".into(),
             nodes: vec![
                 api::ClusterNode {

@@ -79,6 +79,7 @@ fn command(claim: &api::Claim) -> Option<String> {
             return Some(format!("rollout get {}", shell_quote(&claim.rollout)));
         }
         ClaimSubject::Connect => "supervisor-config --help",
+        ClaimSubject::Cluster => "cluster status",
         ClaimSubject::Coverage => "coverage",
         ClaimSubject::Defaults => "families update-defaults",
         ClaimSubject::Usage | ClaimSubject::Flows => "flows",

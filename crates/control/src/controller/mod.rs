@@ -52,7 +52,7 @@ use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use partition::control::Doc;
-use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use partition::ledger::{ProposeError, act, entry, put, table};
 use partition::quota::Limits;
 use partition::runtime::{Instant, beside, sleep};
 use partition::{chain, millis};
@@ -263,7 +263,7 @@ fn rest_after(worked: Duration) -> Duration {
 
 /// Marks expired pins as ended, which removes them from the desired state.
 async fn expire_pins(cx: &Context) -> Result<(), ProposeError> {
-    let now = now_ms();
+    let now = partition::runtime::confirmed_ms();
     let (writes, acts): (Vec<_>, Vec<_>) = {
         let documents = cx.control.read();
         let pins = documents.pins.values();

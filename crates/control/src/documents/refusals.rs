@@ -59,7 +59,7 @@ pub enum NotFound {
     Token(String),
     #[error("family {0} has no role `{1}`: see `muster families get {0}`, or name the family alone")]
     Role(String, String),
-    #[error("there is no agent {0}: list them with `muster agents list`")]
+    #[error("there is no agent {0}: list them with `muster agents list`, or departed pods with `--state archived`")]
     Agent(proto::uid::Uid),
     #[error("there is no region `{0}`: list them with `muster cluster status`")]
     Region(String),

@@ -93,6 +93,9 @@ impl Query for Count {
             true => reader.add_statuses(&mut report),
             false => reader.count_collectors(&mut report),
         }
+        if let Err(error) = reader.count_archived(&mut report) {
+            tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot count archived pods");
+        }
         if self.request.until_ms == 0 || self.request.is_signed {
             reader.add_unreadable_sources(&mut report);
         }

@@ -21,7 +21,7 @@ use fleet::desired_state::Epoch;
 use fleet::usage::counts::Interval;
 use futures::future::BoxFuture;
 use partition::ledger::{Fatal, ProposeError, ReadError, entry, now_ms, put, table};
-use partition::runtime::{sleep, unblock};
+use partition::runtime::{is_time_confirmed, sleep, unblock};
 use partition::{Partition, chain};
 use proto::store::{Entry, LeakCheckpoint};
 use proto::uid::Uid;
@@ -76,7 +76,8 @@ pub fn record(
 }
 
 fn is_recording(partition: &Partition) -> bool {
-    partition.leads() && !partition.lacks_quorum()
+    // Stored times never go back, so a wrong date would erase old evidence and spoil every later period.
+    partition.leads() && !partition.lacks_quorum() && is_time_confirmed()
 }
 
 async fn next_pass() {

@@ -23,12 +23,15 @@ const REACH_ATTEMPTS: usize = 3;
 
 /// Completes the outcomes of an apply. A start that is refused undoes nothing: its outcome says why. For a dry run,
 /// see [`super::rehearsal::dry_run`].
+///
+/// # Errors
+/// A change of leader has interrupted it, so the same apply may succeed.
 pub async fn activate(
     cx: &Context,
     request: &ApplyRequest,
     caller: &dyn Caller,
     outcomes: &mut [Outcome],
-) {
+) -> Result<(), Error> {
     for outcome in outcomes {
         if outcome.kind == "Tenant" {
             super::tenants::activate(cx, caller.name(), outcome).await;
@@ -61,9 +64,11 @@ pub async fn activate(
                 outcome.findings.extend(preview.iter().flat_map(left_out));
                 outcome.rollout = rollout.id;
             }
+            Err(error) if error.is_leader_change() => return Err(error),
             Err(error) => outcome.not_started = not_started(&error, &name_of(outcome), &plan),
         }
     }
+    Ok(())
 }
 
 /// The number of agents, if the start was refused for its reach and the family's manifest confirms that.

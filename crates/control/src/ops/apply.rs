@@ -143,6 +143,7 @@ fn decide(
     }
     let usage = usage::count(cx, tx.documents, &to_prune)?;
     let mut outcomes = stage(tx, request, manifests, findings, &usage)?;
+    releases::check_revisions(tx.documents, manifests, &outcomes)?;
     check_size(tx)?;
 
     for pruned in outcomes.iter_mut().filter(|it| is_pruned_family(it)) {

@@ -1,7 +1,7 @@
 //! Why an operator action failed: a refusal, or a fault below it.
 
 use partition::client::Unreadable;
-use partition::ledger::{Fatal, ProposeError, ReadError};
+use partition::ledger::{Fatal, LogError, ProposeError, ReadError};
 use primitives::advice::Advice;
 use state::layout::Region;
 
@@ -51,6 +51,22 @@ pub enum Error {
 }
 
 impl Error {
+    pub(super) fn is_leader_change(&self) -> bool {
+        use LogError::{NotLeader, Unknown};
+        match self {
+            Error::Store(cause) | Error::Preview(preview::Error::Store(cause)) => {
+                matches!(
+                    cause,
+                    ProposeError::Group {
+                        source: NotLeader | Unknown,
+                        ..
+                    }
+                )
+            }
+            _ => false,
+        }
+    }
+
     /// The same message with typed remedies, if it has any.
     pub fn advice(&self) -> Option<Advice> {
         match self {

@@ -5,6 +5,7 @@ use std::num::NonZero;
 use fleet::governance::freeze::NO_END_MS;
 use otelconfig::family::check_name;
 use partition::ledger::{delete_any, now_ms, once, table};
+use partition::runtime::confirmed_ms;
 use proto::api::{EndFreezeRequest, SetFreezeRequest};
 use proto::store::Freeze;
 
@@ -63,7 +64,7 @@ pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
     if live >= LIVE_MAX {
         return Err(Error::TooManyFreezes(live));
     }
-    let expired = all().filter(|it| it.until_ms < now.saturating_sub(RETENTION_MS));
+    let expired = all().filter(|it| it.until_ms < confirmed_ms().saturating_sub(RETENTION_MS));
     tx.writes
         .extend(expired.map(|it| delete_any(table::FREEZE, it.name.as_str())));
     let families = match freeze.families.as_slice() {
@@ -82,7 +83,8 @@ pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
 
 pub async fn end(cx: &Context, request: &EndFreezeRequest, actor: &str) -> Result<Freeze> {
     let key = once("freeze.end", &request.name, &request.idempotency_key);
-    let now = now_ms();
+    // A freeze holds until its end has certainly come.
+    let now = confirmed_ms();
     commit(cx, actor, &key, |tx| {
         let doc = tx.documents.freezes.get(&request.name);
         let doc = doc.ok_or_else(|| NotFound::Freeze(request.name.clone()))?;

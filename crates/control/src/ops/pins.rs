@@ -12,6 +12,7 @@ use partition::client::agents::GetRow;
 use partition::control::overlays::uses;
 use partition::control::{self, Documents};
 use partition::ledger::{delete_any, now_ms, once, table};
+use partition::runtime::confirmed_ms;
 use primitives::selector::{Facts, Selector};
 use proto::api::{RemovePinRequest, SetPinRequest};
 use proto::store::Pin;
@@ -178,7 +179,7 @@ pub(super) fn stage(tx: &mut Transaction<'_>, pin: &Pin) -> Result<()> {
     }
     // A lapsed pin still keeps its agents from moving outside a rollout, so it is kept however old it is.
     let all = documents.pins.values().map(|doc| &*doc.value);
-    for old in all.filter(|it| now.saturating_sub(it.until_ms) > RETENTION_MS) {
+    for old in all.filter(|it| confirmed_ms().saturating_sub(it.until_ms) > RETENTION_MS) {
         if !documents.is_lapsed(old) {
             tx.writes.push(delete_any(table::PIN, old.name.as_str()));
         }

@@ -3,9 +3,11 @@
 
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
+use state::control::Declined;
 
 use super::error::Result;
 use super::objects;
+use super::outcome::Outcome;
 use crate::documents::refusals::Refused;
 
 pub(super) fn check_supported(
@@ -29,6 +31,41 @@ pub(super) fn check_supported(
     };
     if documents.node_before("0.7.0").is_some() && objects::families(manifests).any(is_shared) {
         check_release(documents, "0.7.0", "families that share a precedence")?;
+    }
+    Ok(())
+}
+
+/// Checks only the manifests that have a new revision, so that an unchanged source can still be applied.
+pub(super) fn check_revisions(
+    documents: &Documents,
+    manifests: &[Manifest],
+    outcomes: &[Outcome],
+) -> Result<(), Refused> {
+    let is_new = |kind: &str, name: &str| {
+        let mut changed = outcomes
+            .iter()
+            .filter(|it| matches!(&*it.change, "created" | "new revision"));
+        changed.any(|it| it.kind == kind && it.name == name)
+    };
+    for manifest in manifests {
+        let feature = match manifest {
+            Manifest::Family(it)
+                if it.settings.declined != Declined::default() && is_new("Family", &it.name) =>
+            {
+                "settings that turn a default off"
+            }
+            Manifest::Overlay { spec: it, .. }
+                if it
+                    .sensitive
+                    .as_ref()
+                    .is_some_and(|it| it.oldest_matchers != 0)
+                    && is_new("Overlay", &it.name) =>
+            {
+                "overlays for these matchers of the native engine (`native: false` needs none)"
+            }
+            _ => continue,
+        };
+        check_release(documents, "0.7.0", feature)?;
     }
     Ok(())
 }

@@ -2,15 +2,12 @@
 
 use partition::control::{BUDGET_KEY, Documents, revision_key};
 use partition::ledger::{self, ProposeError, table};
-use partition::runtime::block_in_place;
+use partition::runtime::{Conflicts, block_in_place};
 use proto::store::{self, Entry};
 
 use super::error::{Error, Result};
 use crate::context::Context;
 use crate::documents::lookup::is_overlay;
-
-/// Attempts before a conflict with another writer is reported.
-const ATTEMPTS: usize = 10;
 
 /// Writes and audit events that were decided on one snapshot. Each write expects the version that its document has in
 /// the snapshot, so the log refuses them all if one of those documents has changed.
@@ -81,9 +78,8 @@ pub async fn propose<T, E>(
     attempt: impl Fn() -> Result<(Option<Entry>, T), E>,
     not_stored: fn(ProposeError) -> E,
 ) -> Result<T, E> {
-    let mut attempts = 0;
+    let mut conflicts = Conflicts::none();
     loop {
-        attempts += 1;
         let (entry, output) = attempt()?;
         let Some(mut entry) = entry else {
             return Ok(output);
@@ -91,7 +87,7 @@ pub async fn propose<T, E>(
         entry.idempotency_key = key.to_owned();
         match cx.control_ledger.propose(entry).await {
             Ok(_) => return Ok(output),
-            Err(ProposeError::Conflict(_)) if attempts < ATTEMPTS => {}
+            Err(ProposeError::Conflict(_)) if conflicts.retry().await => {}
             Err(error) => return Err(not_stored(error)),
         }
     }

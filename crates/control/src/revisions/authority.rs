@@ -9,7 +9,7 @@ use fleet::reasons::Waiting;
 use fleet::rollout::{Observed, Rollout, State};
 use partition::control::overlays::{uses, version_in};
 use partition::control::{Documents, plan_spec};
-use partition::ledger::now_ms;
+use partition::runtime::possible_times_ms;
 use proto::store;
 
 use super::approvals::{approval_request, given};
@@ -60,10 +60,17 @@ pub fn missing(documents: &Documents, change: &Change<'_>) -> Vec<Waiting> {
     }
 
     if !exempt.freezes {
-        let now_ms = now_ms();
         let families = (family, change.takes_from);
-        let freezes = documents.live_freezes(now_ms);
-        missing.extend(freeze::blocks(&freezes, families, exempt.returns, now_ms));
+        let blocks_at = |at_ms| {
+            freeze::blocks(
+                &documents.live_freezes(at_ms),
+                families,
+                exempt.returns,
+                at_ms,
+            )
+        };
+        // A clock that has jumped ends no freeze.
+        missing.extend(possible_times_ms().find_map(blocks_at));
     }
     missing
 }

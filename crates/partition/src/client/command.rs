@@ -11,10 +11,8 @@ use super::agents::GetRecord;
 use super::routing::by_partition;
 use super::{Located, PartitionClient, wire};
 use crate::ledger::{LogError, ProposeError};
+use crate::runtime::Conflicts;
 use crate::{Decided, Error, Partition, chain};
-
-/// Tries after a conflicting change of a record.
-const TRIES: usize = 5;
 
 #[derive(Serialize, Deserialize)]
 enum Command {
@@ -218,9 +216,8 @@ impl PartitionClient<'_> {
         if let Some(replica) = self.local() {
             return Box::pin(replica.decide(uid, key, decide)).await;
         }
-        let mut tries = 0;
+        let mut conflicts = Conflicts::none();
         loop {
-            tries += 1;
             let Some((_, before)) = Box::pin(self.record(uid)).await? else {
                 return Ok(None);
             };
@@ -243,7 +240,7 @@ impl PartitionClient<'_> {
             });
             match self.send(Command::Replace(replace)).await {
                 Ok(_) => return Ok(Some(output)),
-                Err(ProposeError::Conflict(_)) if tries < TRIES => {}
+                Err(ProposeError::Conflict(_)) if conflicts.retry().await => {}
                 Err(source) => return Err(Error::Store { uid, source }.into()),
             }
         }

@@ -5,8 +5,9 @@ use proto::store;
 use proto::uid::Uid;
 use state::partition::history_key;
 
-use super::{Error, Partition, TRIES};
+use super::{Error, Partition};
 use crate::ledger::{ProposeError, entry, put, put_any, table};
+use crate::runtime::Conflicts;
 
 /// The outcome of a change to a record.
 pub struct Decided<T> {
@@ -105,9 +106,8 @@ impl Partition {
         key: String,
         decide: impl Fn(&mut store::Agent) -> Result<Option<Decided<T>>, E>,
     ) -> Result<Option<T>, E> {
-        let mut tries = 0;
+        let mut conflicts = Conflicts::none();
         loop {
-            tries += 1;
             let Some((version, mut agent)) = self.stored(uid)? else {
                 return Ok(None);
             };
@@ -135,7 +135,7 @@ impl Partition {
             };
             match stored {
                 Ok(_) => return Ok(Some(output)),
-                Err(ProposeError::Conflict(_)) if tries < TRIES => {}
+                Err(ProposeError::Conflict(_)) if conflicts.retry().await => {}
                 Err(source) => return Err(Error::Store { uid, source }.into()),
             }
         }

@@ -245,7 +245,7 @@ impl Partition {
         Ok((evaluation, quota.into_inner()))
     }
 
-    /// Checks a known agent's token. For a new agent, returns its trusted labels and its tombstone, if it has one.
+    /// Checks a known agent's token. For a new agent, returns its trusted labels, and its archived record or tombstone.
     fn check_enrolment(
         &self,
         uid: Uid,
@@ -263,7 +263,10 @@ impl Partition {
         }
         let mut labels = self.token_labels(uid, &report.token)?;
         self.label_region(&mut labels);
-        let tombstone = self.document(uid, table::TOMBSTONE)?;
+        let tombstone = match self.document(uid, table::ARCHIVE)? {
+            None => self.document(uid, table::TOMBSTONE)?,
+            archived => archived,
+        };
         Ok((labels, tombstone.map(|(_, agent)| agent)))
     }
 

@@ -8,12 +8,13 @@ use state::partition::millis;
 
 use super::{Partition, chain};
 use crate::ledger::{self, entry, now_ms, put_any, table};
+use crate::runtime::confirmed_ms;
 
 /// How long a forgotten agent's refused hashes are kept.
 const TOMBSTONE_LIFE: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Deletes in one entry, about 512 KiB.
-const PRUNED_PER_ENTRY: usize = 10_000;
+pub(super) const PRUNED_PER_ENTRY: usize = 10_000;
 
 /// Deletes per table and pass. A partition writes fewer documents than this in ten minutes.
 const PRUNED_PER_PASS: usize = 200_000;
@@ -84,13 +85,13 @@ impl Partition {
 
     /// The wall-clock time since which all transitions are retained.
     pub fn kept_from_ms(&self) -> u64 {
-        now_ms().saturating_sub(millis(self.config.history))
+        confirmed_ms().saturating_sub(millis(self.config.history))
     }
 
     /// Removes expired transitions and tombstones. Call it periodically.
     pub async fn prune(&self) -> Result<(), crate::ledger::Fatal> {
         let transitions_before = self.kept_from_ms();
-        let tombstones_before = now_ms().saturating_sub(millis(TOMBSTONE_LIFE));
+        let tombstones_before = confirmed_ms().saturating_sub(millis(TOMBSTONE_LIFE));
         // Keep a tombstone at least as long as the agent's history, which is found by the name in it.
         let tombstones_before = tombstones_before.min(transitions_before);
         let ledger = self.ledger.clone();
@@ -119,7 +120,7 @@ impl Partition {
 }
 
 /// Deletes for a table's expired documents. Any beyond the limit are left to the next pass.
-fn expired<T: prost::Message + Default>(
+pub(super) fn expired<T: prost::Message + Default>(
     view: &ledger::View,
     table: u8,
     is_expired: impl Fn(&T) -> bool,

@@ -323,6 +323,15 @@ impl Partition {
         self.usages_mut().unrecorded.as_mut().map(std::mem::take)
     }
 
+    /// Forgets all samples, whose times mean nothing once the clock has been set back.
+    pub fn reset_usage(&self) {
+        let usages = &mut *self.usages_mut();
+        *usages = Usages {
+            recorded: usages.recorded,
+            ..Usages::default()
+        };
+    }
+
     /// Frees the series of agents that were forgotten or have stopped exporting.
     pub(super) fn sweep_usage(&self) {
         let now = now_ms();

@@ -88,7 +88,7 @@ pub mod table {
     pub const WEBHOOK: u8 = 39;
     /// `store::WebhookDelivery` by webhook name, 0, event id.
     pub const WEBHOOK_DELIVERY: u8 = 40;
-    /// `store::NotifierProgress` by event source, and `store::AnnouncedIncidents` under `incidents`.
+    /// `store::NotifierProgress` by event source, `store::AnnouncedIncidents` under `incidents`, and `store::EventLog` under `log`.
     pub const NOTIFIER: u8 = 41;
     /// `store::Enrolment` by the name of its token.
     pub const ENROLMENT: u8 = 42;
@@ -110,8 +110,16 @@ pub mod table {
     pub const REGION: u8 = 50;
     /// In a partition: `store::VolumeDay` by the day's number, big endian, and a `store::VolumeCheckpoint` under `checkpoint`.
     pub const VOLUME: u8 = 51;
+    /// In a partition: `store::Agent` of a departed pod, by uid.
+    pub const ARCHIVE: u8 = 52;
+    /// In a partition: the `uid` and `link_since_ms` of each `ARCHIVE` record, as a `store::Agent`. The latest departure is first.
+    pub const DEPARTURE: u8 = 53;
     /// `store::AcceptedTokens` by the name of their family.
     pub const ACCEPTED_TOKENS: u8 = 55;
+    /// `api::Event` by its number, big endian.
+    pub const EVENT: u8 = 56;
+    /// `store::RepairHold`: one.
+    pub const REPAIR_HOLD: u8 = 57;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the
     /// generation of body collection.
     pub const RETENTION: u8 = 60;

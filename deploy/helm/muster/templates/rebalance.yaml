@@ -1,12 +1,7 @@
 {{- define "muster.rebalance" -}}
 {{- $hosts := list }}
-{{- $ids := list }}
-{{- $replaced := list }}
 {{- range untilStep 1 (int (add1 .Values.cluster.nodes)) 1 }}
 {{- $hosts = append $hosts (printf "%s-%d.%s" (include "muster.name" $) . (include "muster.peerDomain" $)) }}
-{{- $id := include "muster.nodeId" (list $ .) | int }}
-{{- $ids = append $ids $id }}
-{{- $replaced = concat $replaced (untilStep . $id 100) }}
 {{- end -}}
 template:
   metadata:
@@ -24,8 +19,6 @@ template:
         env:
           {{- include "muster.clientEnv" . | nindent 10 }}
           - {name: HOSTS, value: {{ join " " $hosts | quote }}}
-          - {name: NODE_IDS, value: {{ join " " $ids | quote }}}
-          - {name: REPLACED_IDS, value: {{ join " " $replaced | quote }}}
           {{- include "muster.jobEnv" . | nindent 10 }}
         volumeMounts: {{- include "muster.clientMount" . | nindent 10 }}
     volumes: {{- include "muster.clientVolume" . | nindent 6 }}

@@ -283,6 +283,11 @@ pub enum Fact {
         rollout: String,
         moves: Vec<Move>,
     },
+    /// A fault has not had the outcome that it must have.
+    Unmet {
+        invariant: Invariant,
+        what: String,
+    },
     /// After everything was mended and so much time, something is not as it should be.
     Unsettled {
         what: String,
@@ -350,6 +355,10 @@ pub enum Invariant {
     Handover,
     /// A learner gets a vote only once it has the log.
     CaughtUp,
+    /// A node that cannot be called, or whose clock is wrong, leads nothing and confirms no wrong time.
+    Fit,
+    /// A lost node's votes move by themselves, at most once, and every group keeps a leader.
+    Repair,
     /// No replica stops by itself.
     Alive,
 }
@@ -436,6 +445,7 @@ impl Checker {
         }
         self.starts.check(fact)?;
         match fact {
+            Fact::Unmet { invariant, what } => hold(false, *invariant, || what.clone()),
             Fact::Unsettled { what } => hold(false, Invariant::Converges, || what.clone()),
             _ => Ok(()),
         }

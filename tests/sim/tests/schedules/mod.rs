@@ -22,7 +22,7 @@ use crate::seeds::{number, seeds};
 
 /// The calls that change neither what an agent runs nor what is known about it.
 const WITHOUT_EFFECT: &str = "AddWebhook AgentHistory AgentsAt Backup BatchGetAgentUsage CreateToken DeleteExpectation DeletePlan
-    DeletePolicy DeleteSource ExplainApply ExplainIncident GroupAgents ImportFamily MaskConfig ParseValues PlanCluster Preview
+    DeletePolicy DeleteSource ExplainApply ExplainIncident GroupAgents HoldRepair ImportFamily MaskConfig ParseValues PlanCluster Preview
     RemoveWebhook ReviewContent ReviewRollout RotateSigningKey RunSample ServerInfo SetExpectation SetSource TestWebhook ValidateRevision VerifyAudit";
 
 /// These can. The schedules have no tokens, secrets, tenants, approvals, budgets or regions, and their overlay stays.

@@ -64,11 +64,17 @@ async fn a_node_whose_tables_are_damaged_does_not_start_and_is_replaced_while_a_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_has_lost_its_disk_does_not_start_and_is_replaced_while_a_rollout_runs() {
-    let wipes = |cluster: &mut ByHand, node: &str| {
-        std::fs::remove_dir_all(cluster.path(node)).unwrap();
-    };
-    a_rollout_with_a_node_that_is_replaced(wipes, "has had another data directory").await;
+async fn a_node_that_has_lost_its_disk_joins_again_while_a_rollout_runs() {
+    let mut scene = Disks::under(&[]).await;
+    let (hash, id) = scene.begin().await;
+    scene.cluster.kill(&node(1));
+    std::fs::remove_dir_all(scene.cluster.path(&node(1))).unwrap();
+    scene.cluster.again(&node(1), &binary());
+
+    scene.crowd.is_voted_by(&[2, 3, 101]).await;
+    scene.crowd.completes(&id).await;
+    scene.crowd.assert_offered_once_to_everybody(&hash);
+    scene.ends_well().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

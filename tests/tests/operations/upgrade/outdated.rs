@@ -44,6 +44,7 @@ async fn backdate(cluster: &ByHand) {
         let hello = peer(address)
             .await
             .hello(HelloRequest {
+                address: String::new(),
                 caller: caller(NEW_NODE, HIGHEST),
             })
             .await;
@@ -99,9 +100,10 @@ async fn upgrade_with_a_full_stop(last: &Path) {
     cluster.is_ready_as_a_whole();
     let crowd = Crowd::of(4, cluster.urls(), cluster.api()).await;
     await_events(&crowd, "node.join", 3).await;
+    crowd.store(&cluster.path("edge.yaml"), "one").await;
     backdate(&cluster).await;
     // A later entry, so that every replica has applied the records.
-    crowd.store(&cluster.path("edge.yaml"), "one").await;
+    crowd.cli.ok(&["tokens", "create", "later"]);
     crowd.cluster_is_whole().await;
     for id in (1..=NODES).rev() {
         cluster.stop(&node(id));
@@ -115,6 +117,7 @@ async fn upgrade_with_a_full_stop(last: &Path) {
     let mut first = peer(cluster.first()).await;
     let returning = first
         .hello(HelloRequest {
+            address: String::new(),
             caller: caller(3, 1),
         })
         .await;

@@ -1,6 +1,9 @@
 //! Evidence outlives agents, processes and versions of the overlay, and a team cannot get around it.
 
+use std::time::Duration;
+
 use muster_loadtest::{Fleet, FleetConfig};
+use system_tests::clock::Clock;
 use system_tests::server::Server;
 use system_tests::states::StateName;
 
@@ -428,4 +431,35 @@ async fn a_team_cannot_label_itself_into_an_exception_and_sees_only_its_own_evid
     // An exception does not reach back.
     admin.ok(&label);
     assert_eq!([team.run(&["leaks"]).code, team.run(&quarter).code], [0, 9]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_with_a_wrong_date_erases_no_evidence_and_affects_no_later_period() {
+    let mut scene = masked().await;
+    let matched = leak(&scene, 1).await;
+    scene.fleet.agent(1).stop().await;
+    scene
+        .cli
+        .ok(&words("freeze set sale --reason sale --for 2h"));
+    let clock = &Clock::several(scene.server.data.parent().unwrap(), 1)[0];
+
+    for hours in [2 * 365 * 24, 9, -9] {
+        scene.server.stop();
+        clock.is_ahead(hours * 3600);
+        scene.server.again_in(&clock.variables());
+        tokio::time::sleep(Duration::from_secs(14)).await; // longer than the collectors are heard
+        until(&scene, "status", "clock").await;
+        expect(&scene, "freeze list -o json", 0, "WINDOW_STATE_ACTIVE");
+        scene.server.stop();
+        scene.server.again_in(&[]);
+
+        expect(&scene, "leaks", 9, "agent-000001");
+        assert_eq!(report(&scene, "")["total"]["matched"], matched);
+        expect(&scene, "freeze list", 0, "sale");
+        eventually(SOON, "a period without an outage", async || {
+            let (code, text) = run(&scene, "leaks --since 3s");
+            holds(code == 0 && !text.contains("Outage"), text)
+        })
+        .await;
+    }
 }

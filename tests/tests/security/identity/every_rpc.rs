@@ -33,7 +33,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
          RenderOverlays MaskConfig ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus \
-         ListSecrets GetSecret ListTenants GetTenant GetVolume",
+         ListSecrets GetSecret ListTenants GetTenant GetVolume WatchEvents",
     ),
     (
         ALL,
@@ -80,7 +80,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         "admin",
         Reach::Nothing,
         "CreateToken ListTokens RotateToken RevokeToken RevokeCredential SetSource DeleteSource RotateSigningKey \
-         ApplyPlan RemoveNode AbandonRegion Backup",
+         ApplyPlan HoldRepair RemoveNode AbandonRegion Backup",
     ),
     ("", Reach::Nothing, "Enroll"),
 ];

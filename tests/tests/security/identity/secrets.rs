@@ -88,7 +88,7 @@ fn everything_shown(admin: &Caller, cli: &Cli, mut rollouts: Vec<Value>) -> Vec<
     ] {
         // The watches without an ID wait for an event, and repeat what the lists have.
         let is_read = |it: &str| {
-            !["Backup", "WatchAudit", "WatchRollouts"]
+            !["Backup", "WatchAudit", "WatchEvents", "WatchRollouts"]
                 .iter()
                 .any(|name| it.ends_with(name))
         };

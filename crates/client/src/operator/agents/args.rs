@@ -21,7 +21,7 @@ Examples:
 States: connected, lost, left, absent, healthy, unhealthy, unassigned, unowned, pending pickup,
 applying, soaking, converged, failed, rolled back, refused, no answer, drifted,
 content drift, assignment drift, version drift, identity drift, fallback drift, conflict,
-losing data, backlog, source stopped.";
+losing data, backlog, source stopped. `archived` lists departed pods by uid, and takes only -l.";
 
 const RETRY_EXAMPLES: &str = "\
 After a restore, an agent has the condition \"conflict\" if its config differs from the last one the

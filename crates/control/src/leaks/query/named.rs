@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use fleet::protection::Protection;
 use fleet::protection::period::Extent;
 use otelconfig::judge::gaps::Demand;
+use partition::ledger::Fatal;
 use proto::store::Link;
 use state::inventory::Row;
 
@@ -89,15 +90,29 @@ impl Reader<'_> {
 
     /// For a report without present statuses.
     pub(super) fn count_collectors(&self, report: &mut Report) {
-        let (snapshot, request) = (self.partition.snapshot(), &self.query.request);
+        let (snapshot, ends_now) = (self.partition.snapshot(), self.query.request.ends_now);
         for row in self.partition.index().read().agents() {
             let agent = self.query.scope.agent(row, &snapshot);
-            let is_wanted = request.selector.as_ref().is_none_or(|it| it.matches(row))
-                && report.families.contains_key(&*agent.owner.family);
+            let is_wanted = self.is_wanted(report, &agent, row);
             report.collectors.all += u64::from(is_wanted && self.ran_in_period(&agent, row));
             report.collectors.assumed_now +=
-                u64::from(is_wanted && request.ends_now && is_assumed(&agent, row));
+                u64::from(is_wanted && ends_now && is_assumed(&agent, row));
         }
+    }
+
+    pub(super) fn count_archived(&self, report: &mut Report) -> Result<(), Fatal> {
+        let snapshot = self.partition.snapshot();
+        self.partition.each_departed(self.since_s * 1000, |row| {
+            let agent = self.query.scope.agent(row, &snapshot);
+            let has_run = self.is_wanted(report, &agent, row) && self.ran_in_period(&agent, row);
+            report.collectors.all += u64::from(has_run);
+        })
+    }
+
+    fn is_wanted(&self, report: &Report, agent: &Agent<'_>, row: &Row) -> bool {
+        let selector = self.query.request.selector.as_ref();
+        selector.is_none_or(|it| it.matches(row))
+            && report.families.contains_key(&*agent.owner.family)
     }
 
     /// Their records look clean to the counter, so only the config shows them.

@@ -4,7 +4,7 @@ use partition::control::{build_snapshot, plan_spec, plan_to_store};
 use primitives::selector::Selector;
 
 use super::*;
-use crate::ops::{freezes, pins, validation};
+use crate::ops::{freezes, pins, releases, validation};
 
 #[test]
 fn an_apply_creates_then_keeps_then_changes() {
@@ -159,22 +159,41 @@ fn at_most_a_thousand_pins_and_freezes_are_live() {
     );
 }
 
+fn with_node_of(version: &str) -> Documents {
+    let node = store::ClusterNode {
+        id: 1,
+        version: version.to_owned(),
+        ..Default::default()
+    };
+    let document = Some((1, prost::Message::encode_to_vec(&node)));
+    let mut documents = Documents::default();
+    documents.take(
+        partition::ledger::table::NODE,
+        &1u64.to_be_bytes(),
+        document,
+    );
+    documents
+}
+
 #[test]
 fn a_feature_is_refused_until_the_last_node_has_it() {
     for (version, is_supported) in [("0.6.0", false), ("0.7.0", true)] {
-        let mut documents = Documents::default();
-        let node = store::ClusterNode {
-            id: 1,
-            version: version.to_owned(),
-            ..Default::default()
-        };
-        let document = Some((1, prost::Message::encode_to_vec(&node)));
-        documents.take(
-            partition::ledger::table::NODE,
-            &1u64.to_be_bytes(),
-            document,
-        );
-        let checked = crate::ops::releases::check_release(&documents, "0.7.0", "it");
+        let checked = releases::check_release(&with_node_of(version), "0.7.0", "it");
         assert_eq!(checked.is_ok(), is_supported);
     }
+}
+
+#[test]
+fn only_a_new_revision_with_a_field_that_an_older_node_would_drop_is_refused() {
+    let mut fleet = Fleet::default();
+    let mut is_accepted = |yaml: &str| {
+        let yamls = [yaml.to_owned()];
+        let outcomes = fleet.apply(&yamls);
+        releases::check_revisions(&with_node_of("0.6.0"), &parse(&yamls), &outcomes).is_ok()
+    };
+    let declining = family("web", "a") + "  telemetry: false\n";
+
+    assert!(is_accepted(&family("web", "a")));
+    assert!(!is_accepted(&declining));
+    assert!(is_accepted(&declining), "it is unchanged now");
 }

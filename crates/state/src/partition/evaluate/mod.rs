@@ -248,15 +248,23 @@ impl<'a> Evaluator<'a> {
         tombstone: Option<&store::Agent>,
         ctx: &'a Context<'a>,
     ) -> Self {
-        let fresh = || store::Agent {
+        let archived = tombstone.filter(|it| it.archived_ms != 0);
+        let unknown = || store::Agent {
             uid: uid.as_bytes().to_vec(),
             first_seen_ms: ctx.now_ms,
             token: report.token.clone(),
             needs_trust: report.token.is_empty(),
-            token_labels: ctx.token_labels.clone(),
             refused: tombstone.map(|t| t.refused.clone()).unwrap_or_default(),
             ..store::Agent::default()
         };
+        // Labels and ownership go only to a holder of the same token, since anyone can claim a uid.
+        let returned = archived.filter(|it| it.token == report.token);
+        let fresh = || store::Agent {
+            token_labels: ctx.token_labels.clone(),
+            ..returned.map_or_else(unknown, super::expiry::decided)
+        };
+        let unarchive =
+            |_| crate::ledger::delete_any(crate::ledger::table::ARCHIVE, *uid.as_bytes());
         Evaluator {
             uid,
             version: stored.map_or(0, |(version, _)| version),
@@ -265,7 +273,7 @@ impl<'a> Evaluator<'a> {
             report,
             ctx,
             merged: Merged::default(),
-            writes: Vec::new(),
+            writes: Vec::from_iter(archived.map(unarchive)),
             events: Vec::new(),
             got_full_state: false,
             asks_full: false,

@@ -8,19 +8,39 @@ use itertools::Itertools;
 use membership::{NodeId, observe::Observed};
 use proto::api::{Cluster, ClusterGateway, ClusterGroup, ClusterNode, ClusterReplica};
 use proto::cluster::{GatewayDescription, GroupDescription, Voters};
+use state::layout::group_name;
+
+use crate::local::Node;
 
 /// A replica that lags by more entries than this is reported as catching up.
 const LAG_ENTRIES_MAX: u64 = 10_000;
 
+/// The status of the groups of this node's cluster, given the nodes' reports.
+pub fn of(node: &Node, found: &[Observed]) -> Cluster {
+    let names = node.group_ids().map(|id| (id, group_name(id))).collect();
+    let name = node.cluster.as_ref().map(|it| it.config.name.clone());
+    let is_held = membership::repair::hold(&node.control_ledger).is_ok_and(|it| it.is_some());
+    Cluster {
+        answered_by: node.id().0,
+        ..view(name.unwrap_or_default(), found, &names, is_held)
+    }
+}
+
 /// `names` maps group IDs to group names.
-pub(super) fn view(name: String, found: &[Observed], names: &BTreeMap<u32, String>) -> Cluster {
+fn view(name: String, found: &[Observed], names: &BTreeMap<u32, String>, is_held: bool) -> Cluster {
     let groups = names.iter().map(|(id, name)| group(*id, name, found));
     let groups: Vec<_> = groups.collect();
     let nodes: Vec<_> = found.iter().map(|found| node(found, &groups)).collect();
     let gateways = gateways(found);
-    let mut waits_for = node_problems(&nodes);
+    let mut waits_for = node_problems(&nodes, &groups, is_held);
     waits_for.extend(groups.iter().filter_map(group_problem));
     waits_for.extend(disconnected_pairs(found));
+    if groups
+        .iter()
+        .any(|it| it.name == "control" && it.leader != 0)
+    {
+        waits_for.extend(found.iter().filter_map(cut_off_from_leader));
+    }
     waits_for.extend(stopped_replicas(found, names));
     waits_for.extend(found.iter().filter_map(stalled_controller));
     waits_for.extend(groups.iter().flat_map(diverged_replicas));
@@ -30,8 +50,16 @@ pub(super) fn view(name: String, found: &[Observed], names: &BTreeMap<u32, Strin
             .iter()
             .flat_map(|gateway| gateway_problems(gateway, found)),
     );
+
+    let repaired = nodes
+        .iter()
+        .filter(|it| !it.leaves && is_repaired(it, &groups));
+    let warnings = repaired.map(|ClusterNode { id, .. }| {
+        format!("node {id} is lost, and other nodes have its replicas: restart it to have a spare, or run `muster cluster remove {id}`")
+    });
     Cluster {
         name,
+        warnings: warnings.collect(),
         nodes,
         groups,
         gateways,
@@ -50,7 +78,10 @@ fn node(found: &Observed, groups: &[ClusterGroup]) -> ClusterNode {
         commit: report.commit,
         running_ms: report.running_ms,
         leaves: found.removed,
+        lost: found.lost,
         slow: report.slow,
+        unreachable: report.unreachable,
+        clock_ahead_ms: report.clock_ahead_ms,
         disk_free_bytes: report.disk_free_bytes,
         disk_bytes: report.disk_bytes,
         certificate_expires_ms: report.certificate_expires_ms,
@@ -60,21 +91,77 @@ fn node(found: &Observed, groups: &[ClusterGroup]) -> ClusterNode {
     }
 }
 
-fn node_problems(nodes: &[ClusterNode]) -> Vec<String> {
-    let unreachable = nodes.iter().filter(|node| !node.answers).map(|node| {
+/// Whether the node is lost, and no group depends on it any more.
+fn is_repaired(node: &ClusterNode, groups: &[ClusterGroup]) -> bool {
+    let mut replicas = groups.iter().flat_map(|it| &it.replicas);
+    node.lost && !replicas.any(|it| it.node == node.id && it.votes)
+}
+
+/// Why a lost node still has votes.
+fn why_unrepaired(
+    lost: &ClusterNode,
+    nodes: &[ClusterNode],
+    groups: &[ClusterGroup],
+    is_held: bool,
+) -> &'static str {
+    let votes =
+        |group: &ClusterGroup, id| group.replicas.iter().any(|it| it.node == id && it.votes);
+    let mut its_groups = groups.iter().filter(|it| votes(it, lost.id));
+    let has_spare = |group: &ClusterGroup| {
+        let mut near = nodes
+            .iter()
+            .filter(|it| it.answers && !it.leaves && it.region == lost.region);
+        near.any(|it| !votes(group, it.id))
+    };
+
+    if its_groups.clone().any(|it| it.leader == 0) {
+        "its replicas cannot move without a quorum, so start it with its data"
+    } else if is_held {
+        "start it with its data, or run `muster cluster resume-repair`"
+    } else if its_groups.all(has_spare) {
+        "its replicas are moving to other nodes"
+    } else {
+        "restart it, or add a node to its region to take its replicas"
+    }
+}
+
+fn node_problems(nodes: &[ClusterNode], groups: &[ClusterGroup], is_held: bool) -> Vec<String> {
+    let mut problems = Vec::new();
+    for node in nodes.iter().filter(|it| !is_repaired(it, groups)) {
         let ClusterNode { id, address, .. } = node;
-        format!("node {id} at {address}, which does not answer: restart it, or check the network")
-    });
-    let slow = nodes.iter().filter(|node| node.slow).map(|ClusterNode { id, .. }| {
-        format!("the disk of node {id}, whose fsyncs take more than a second: leadership moves to nodes with faster disks")
-    });
-    let leaving = nodes.iter().filter(|node| node.leaves && node.replicas > 0);
-    let leaving = leaving.map(|ClusterNode { id, .. }| {
-        format!(
-            "node {id}, which was removed, to hand over its replicas: run `muster cluster apply`"
-        )
-    });
-    unreachable.chain(slow).chain(leaving).collect()
+        if node.lost {
+            let why = why_unrepaired(node, nodes, groups, is_held);
+            problems.push(format!(
+                "node {id} at {address}, which is lost or has an empty disk: {why}"
+            ));
+            continue;
+        }
+
+        if !node.answers {
+            problems.push(format!(
+                "node {id} at {address}, which does not answer: restart it, or check the network"
+            ));
+        }
+        if node.slow {
+            problems.push(format!("the disk of node {id}, whose fsyncs take more than a second: leadership moves to nodes with faster disks"));
+        }
+        if node.unreachable {
+            problems.push(format!("other nodes to reach node {id} at {address}: check its firewall. It gives up leadership until then"));
+        }
+        if node.clock_ahead_ms != 0 {
+            let error = super::warnings::clock_error(node.clock_ahead_ms);
+            problems.push(format!("the clock of node {id}, which is {error} the others': check its time service. It gives up leadership until then"));
+        }
+        if node.leaves && node.replicas > 0 {
+            problems.push(format!("node {id}, which was removed, to hand over its replicas: run `muster cluster apply`"));
+        }
+    }
+    problems
+}
+
+fn cut_off_from_leader(found: &Observed) -> Option<String> {
+    let (id, is_cut_off) = (found.id.0, found.status.as_ref()?.deaf);
+    is_cut_off.then(|| format!("node {id} to reach the control leader: check its outbound firewall rules. It gives up leadership until then"))
 }
 
 fn stalled_controller(found: &Observed) -> Option<String> {
@@ -250,7 +337,7 @@ fn half(joint: Option<&Voters>) -> Vec<u64> {
 }
 
 /// Whether enough of a group's voters are reachable for it to have a leader.
-pub(super) fn has_quorum(group: &ClusterGroup) -> bool {
+pub fn has_quorum(group: &ClusterGroup) -> bool {
     !group.replicas.is_empty() && missing_quorum(group).is_none()
 }
 
@@ -327,6 +414,7 @@ mod tests {
             id: NodeId(node),
             address: format!("127.0.0.1:{node}"),
             removed: false,
+            lost: false,
             status: Some(NodeDescription {
                 node,
                 groups: vec![group],
@@ -347,6 +435,7 @@ mod tests {
             "prod".into(),
             found,
             &BTreeMap::from([(0, "control".into())]),
+            false,
         )
     }
 
@@ -409,6 +498,25 @@ mod tests {
         );
         let waits = "gateway-7 at 10.0.0.7 to reach node 2, without which it cannot use the groups led there: check the network between them";
         assert_eq!(cluster.waits_for, [waits]);
+    }
+
+    #[test]
+    fn a_lost_node_is_a_problem_while_it_votes_and_a_warning_afterwards() {
+        let lost = |node| Observed {
+            lost: true,
+            ..unreachable_node(node)
+        };
+        let voter = of(&[reporting(1, 1, 7, 50), reporting(2, 1, 7, 50), lost(3)]);
+        assert!(voter.waits_for[0].starts_with("the replicas of node 3, which is lost"));
+
+        let spare = of(&[
+            reporting(1, 1, 7, 50),
+            reporting(2, 1, 7, 50),
+            reporting(3, 1, 7, 50),
+            lost(4),
+        ]);
+        assert_eq!(spare.waits_for, [""; 0]);
+        assert!(spare.warnings[0].starts_with("node 4 is lost, and other nodes"));
     }
 
     #[test]

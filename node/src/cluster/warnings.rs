@@ -1,4 +1,4 @@
-//! What will cause an outage or a surprise later: differing settings, expiring certificates and low disk. No I/O.
+//! What will cause an outage or a surprise later: differing settings, expiring certificates, low disk and a clock that has jumped.
 //!
 //! A warning leaves the cluster healthy, because a rolling restart that changes a flag waits for health after each node.
 
@@ -9,10 +9,12 @@ use itertools::Itertools;
 use membership::NodeId;
 use membership::observe::Observed;
 use membership::settings;
-use node::disk::DiskSpace;
 use primitives::wording::thousands;
 use proto::api::Cluster;
 use state::control::{Documents, storage};
+
+use crate::disk::DiskSpace;
+use crate::local::Node;
 
 /// Unix milliseconds by flag.
 type Expiring = BTreeMap<String, u64>;
@@ -20,7 +22,37 @@ type Expiring = BTreeMap<String, u64>;
 /// The end of the year 9999, the last that can be printed.
 const LAST_MS: u64 = 253_402_300_799_000;
 
-pub(super) fn add_settings(cluster: &mut Cluster, documents: &Documents) {
+pub fn add(cluster: &mut Cluster, node: &Node, found: &[Observed]) {
+    let last = |id| node.last_expiring(id);
+    add_certificates(cluster, found, last, partition::ledger::now_ms());
+    add_disks(cluster);
+    add_clocks(cluster, found);
+    add_settings(cluster, &node.control.read());
+}
+
+fn add_clocks(cluster: &mut Cluster, found: &[Observed]) {
+    let reports = found.iter().flat_map(|it| &it.status);
+    for report in reports.filter(|it| it.clock_jump_ms != 0) {
+        cluster.warnings.push(format!(
+            "the clock of node {} is {} its last run: if that is wrong, correct it. Freezes and pins last, and no evidence is stored, until the time is confirmed, within {} minutes",
+            report.node,
+            clock_error(report.clock_jump_ms),
+            partition::clock::DOUBT_MS / 60_000
+        ));
+    }
+}
+
+/// Such as `9h ahead of`.
+pub(super) fn clock_error(ahead_ms: i64) -> String {
+    let seconds = (ahead_ms.unsigned_abs() + 500) / 1000;
+    let amount = humantime::format_duration(Duration::from_secs(seconds));
+    format!(
+        "{amount} {}",
+        if ahead_ms > 0 { "ahead of" } else { "behind" }
+    )
+}
+
+fn add_settings(cluster: &mut Cluster, documents: &Documents) {
     for (flag, values) in settings::differences(documents) {
         let values = values
             .iter()
@@ -45,7 +77,7 @@ fn nodes(ids: &[u64]) -> String {
     format!("{noun} {}", ids.iter().join(", "))
 }
 
-pub(super) fn add_disks(cluster: &mut Cluster) {
+fn add_disks(cluster: &mut Cluster) {
     for node in &cluster.nodes {
         let (free, total) = (node.disk_free_bytes, node.disk_bytes);
         let disk = DiskSpace { free, total };
@@ -59,7 +91,7 @@ pub(super) fn add_disks(cluster: &mut Cluster) {
 }
 
 /// An expired certificate is a problem, listed first because it causes others. `last` supplies those of unreachable nodes.
-pub(super) fn add_certificates(
+fn add_certificates(
     cluster: &mut Cluster,
     found: &[Observed],
     last: impl Fn(NodeId) -> Expiring,
@@ -120,6 +152,7 @@ mod tests {
             address: String::new(),
             status: (id != 3).then(|| report.clone()),
             removed: false,
+            lost: false,
         });
         let mut cluster = Cluster::default();
         let last = |_| Expiring::from([("peer-cert".to_owned(), 1_000)]);
