@@ -124,6 +124,55 @@ tests:
       - eval_time: 13m
         expr: *firing
         exp_samples: [{labels: '{alertname="MusterNodeUnreachable"}', value: 1}]
+  - name: fires MusterNodeCannotBeCalled
+    interval: 1m
+    input_series:
+      - series: 'muster_node_unreachable{job="muster", instance="a"}'
+        values: 0x10 1x90
+      - series: 'muster_node_unreachable{job="muster", instance="b"}'
+        values: 0x100
+    promql_expr_test:
+      - *healthy
+      - eval_time: 13m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterNodeCannotBeCalled"}', value: 1}]
+  - name: fires MusterClockWrong
+    interval: 1m
+    input_series:
+      - series: 'muster_node_clock_ahead_seconds{job="muster", instance="a"}'
+        values: 0x10 -90x10 3600x10
+      - series: 'muster_node_clock_ahead_seconds{job="muster", instance="b"}'
+        values: 0x100
+    promql_expr_test:
+      - *healthy
+      - eval_time: 13m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterClockWrong"}', value: 1}]
+    alert_rule_test:
+      - eval_time: 13m
+        alertname: MusterClockWrong
+        exp_alerts:
+          - exp_labels: {job: muster, instance: a, severity: warning}
+            exp_annotations:
+              summary: The clock of a is off by 1m 30s.
+              runbook: docs/operate/runbooks.md#musterclockwrong
+      - eval_time: 25m
+        alertname: MusterClockWrong
+        exp_alerts:
+          - exp_labels: {job: muster, instance: a, severity: warning}
+            exp_annotations:
+              summary: The clock of a is off by 1h 0m 0s.
+              runbook: docs/operate/runbooks.md#musterclockwrong
+  - name: fires MusterClockUnconfirmed
+    interval: 1m
+    input_series:
+      - series: 'muster_node_clock_confirmed{job="muster", instance="a"}'
+        values: 1x10 0x14 1x70
+    promql_expr_test:
+      - *healthy
+      - eval_time: 14m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterClockUnconfirmed"}', value: 1}]
   - name: fires MusterReplicaLagging
     interval: 1m
     input_series:
@@ -332,6 +381,56 @@ tests:
       - eval_time: 17m
         expr: *firing
         exp_samples: [{labels: '{alertname="MusterAgentsLost"}', value: 1}]
+  - name: fires MusterAgentsLosingData
+    interval: 1m
+    input_series:
+      - series: 'muster_agents_delivery{job="muster", instance="a", state="losing"}'
+        values: 0x10 3x90
+      - series: 'muster_agents_delivery{job="muster", instance="b", state="losing"}'
+        values: 0x10 2x90
+      - series: 'muster_agents_delivery{job="muster", instance="a", state="flowing"}'
+        values: 100x10 97x90
+    promql_expr_test:
+      - *healthy
+      - eval_time: 14m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterAgentsLosingData"}', value: 1}]
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: MusterAgentsLosingData
+        exp_alerts:
+          - exp_labels: {job: muster, severity: critical}
+            exp_annotations:
+              summary: Agents are losing data (3 in all).
+              runbook: docs/operate/runbooks.md#musteragentslosingdata
+  - name: fires MusterAgentsBacklogged
+    interval: 1m
+    input_series:
+      - series: 'muster_agents_delivery{job="muster", instance="a", state="backlog"}'
+        values: 0x10 3x90
+      - series: 'muster_agents_delivery{job="muster", instance="b", state="backlog"}'
+        values: 0x10 2x90
+      - series: 'muster_agents_delivery{job="muster", instance="a", state="flowing"}'
+        values: 100x10 97x90
+    promql_expr_test:
+      - *healthy
+      - eval_time: 22m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterAgentsBacklogged"}', value: 1}]
+  - name: fires MusterSourceStopped
+    interval: 1m
+    input_series:
+      - series: 'muster_agents_delivery{job="muster", instance="a", state="source_stopped"}'
+        values: 0x10 3x90
+      - series: 'muster_agents_delivery{job="muster", instance="b", state="source_stopped"}'
+        values: 0x10 2x90
+      - series: 'muster_agents_delivery{job="muster", instance="a", state="flowing"}'
+        values: 100x10 97x90
+    promql_expr_test:
+      - *healthy
+      - eval_time: 17m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterSourceStopped"}', value: 1}]
   - name: fires MusterControllerStalled
     interval: 1m
     input_series:

@@ -91,6 +91,30 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} does not respond to its leaders."
           runbook: docs/operate/runbooks.md#musternodeunreachable
+      - alert: MusterNodeCannotBeCalled
+        expr: |
+          muster_node_unreachable{job=~".*muster.*"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but other nodes cannot call it."
+          runbook: docs/operate/runbooks.md#musternodecannotbecalled
+      - alert: MusterClockWrong
+        expr: |
+          abs(muster_node_clock_ahead_seconds{job=~".*muster.*"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}."
+          runbook: docs/operate/runbooks.md#musterclockwrong
+      - alert: MusterClockUnconfirmed
+        expr: |
+          muster_node_clock_confirmed{job=~".*muster.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} started with a clock that has jumped, and stores no evidence."
+          runbook: docs/operate/runbooks.md#musterclockunconfirmed
       - alert: MusterReplicaLagging
         expr: |
           muster_group_replica_behind_entries{job=~".*muster.*"} > 5000
@@ -242,6 +266,31 @@ groups:
         annotations:
           summary: "Over 5% of the agents are lost."
           runbook: docs/operate/runbooks.md#musteragentslost
+      # The control leader counts the fleet, and other nodes only their replicas, so the maximum is the total.
+      - alert: MusterAgentsLosingData
+        expr: |
+          max by (job) (muster_agents_delivery{job=~".*muster.*", state="losing"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Agents are losing data ({{ $value }} in all)."
+          runbook: docs/operate/runbooks.md#musteragentslosingdata
+      - alert: MusterAgentsBacklogged
+        expr: |
+          max by (job) (muster_agents_delivery{job=~".*muster.*", state="backlog"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agents queue more data than they send ({{ $value }} in all)."
+          runbook: docs/operate/runbooks.md#musteragentsbacklogged
+      - alert: MusterSourceStopped
+        expr: |
+          max by (job) (muster_agents_delivery{job=~".*muster.*", state="source_stopped"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agents have a source that has stopped ({{ $value }} in all)."
+          runbook: docs/operate/runbooks.md#mustersourcestopped
       - alert: MusterControllerStalled
         expr: |
           sum by (job) (rate(muster_controller_looks_total{job=~".*muster.*"}[5m])) == 0
