@@ -19,6 +19,8 @@ export function claimPath({ subject, state, family, rollout }: Claim): string | 
   switch (subject) {
     case ClaimSubject.AGENTS:
       return paths.agents({ state })
+    case ClaimSubject.CLUSTER:
+      return '/cluster'
     case ClaimSubject.CONNECT:
       return '/connect'
     case ClaimSubject.COVERAGE:

@@ -2,21 +2,20 @@ import { call, rpc } from '../api/client'
 import { useApi } from '../api/query'
 import type { ClusterGateway, ClusterGroup, ClusterNode, ClusterRegion } from '../gen/muster/v1/cluster_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
+import { holdTitle, nodeStatuses } from '../model/cluster'
 import { capitalize, count, duration, timestamp } from '../model/format'
 import type { Status } from '../model/status'
 import { Action } from '../ui/Action'
 import { Badge, Dot } from '../ui/Badge'
 import { DataTable, type Column } from '../ui/DataTable'
-import { TextField } from '../ui/fields'
+import { Select, TextField } from '../ui/fields'
 import { Loaded } from '../ui/Loaded'
 import { Notice } from '../ui/Notice'
 import { Card, Page } from '../ui/Page'
 
-function nodeStatus({ answers, leaves, slow }: ClusterNode): Status {
-  if (!answers) return { label: 'unreachable', tone: 'bad' }
-  if (leaves) return { label: 'leaving', tone: 'warn' }
-  return slow ? { label: 'slow disk', tone: 'warn' } : { label: 'up', tone: 'ok' }
-}
+const HOUR_MS = 3_600_000
+/** The server's limit is 7 days. */
+const HOLD_HOURS = [1, 2, 4, 8, 24, 72, 168]
 
 function groupStatus({ leader, differs, disputed, votersAfter, replicas }: ClusterGroup): Status {
   if (leader === 0n) return { label: 'no leader', tone: 'bad' }
@@ -55,6 +54,45 @@ function AbandonRegion({ region }: { region: string }) {
   )
 }
 
+function HoldRepair() {
+  return (
+    <Action
+      label="Hold repair"
+      title="Hold automatic repair"
+      description="Meanwhile a dead node keeps its replicas, and a node with an empty disk waits to join. This replaces any current hold."
+      permission={Permission.MANAGE_CLUSTER}
+      run={async ({ value }) => {
+        const durationMs = BigInt(value('duration'))
+        await call(rpc.holdRepair, { durationMs, reason: value('reason') })
+        return `Held repair for ${duration(durationMs)}.`
+      }}
+    >
+      <TextField label="Reason" name="reason" required autoFocus />
+      <Select
+        label="Duration"
+        name="duration"
+        options={HOLD_HOURS.map((hours) => [String(hours * HOUR_MS), duration(hours * HOUR_MS)])}
+        defaultValue={2 * HOUR_MS}
+      />
+    </Action>
+  )
+}
+
+function ResumeRepair() {
+  return (
+    <Action
+      label="Resume repair"
+      title="Resume automatic repair"
+      description="The replicas of lost nodes move to spare nodes, and a node with an empty disk joins again."
+      permission={Permission.MANAGE_CLUSTER}
+      run={async () => {
+        await call(rpc.holdRepair, { durationMs: 0n })
+        return 'Resumed repair.'
+      }}
+    />
+  )
+}
+
 /** The copies of the region's least replicated partition, which a small cluster keeps below the replication factor. */
 function copies({ name, replicationFactor }: ClusterRegion, groups: ClusterGroup[]): string {
   const counts = groups.filter(({ region }) => region === name).map(({ replicas }) => replicas.length)
@@ -77,7 +115,16 @@ const regionColumns = (groups: ClusterGroup[]): Column<ClusterRegion>[] => [
 
 const NODE_COLUMNS: Column<ClusterNode>[] = [
   { header: 'Node', cell: ({ id }) => <strong>{String(id)}</strong> },
-  { header: 'Status', cell: (node) => <Badge {...nodeStatus(node)} /> },
+  {
+    header: 'Status',
+    cell: (node) => (
+      <span className="row">
+        {nodeStatuses(node).map((status) => (
+          <Badge key={status.label} {...status} />
+        ))}
+      </span>
+    ),
+  },
   {
     header: 'Location',
     cell: ({ region, zone, controlOnly }) =>
@@ -142,9 +189,13 @@ const GATEWAY_COLUMNS: Column<ClusterGateway>[] = [
 export default function ClusterPage() {
   const query = useApi(rpc.getCluster, {})
   return (
-    <Page title="Cluster" description={query.data && (query.data.name || 'One process runs the whole control plane.')}>
+    <Page
+      title="Cluster"
+      description={query.data && (query.data.name || 'One process runs the whole control plane.')}
+      actions={query.data?.name ? <HoldRepair /> : undefined}
+    >
       <Loaded query={query}>
-        {({ waitsFor, warnings, remarks, regions, nodes, groups, gateways, storageFormat }) => (
+        {({ waitsFor, warnings, remarks, regions, nodes, groups, gateways, storageFormat, repairHold }) => (
           <>
             {query.error ? (
               <Notice tone="muted" title="The cluster's status is unknown">
@@ -156,6 +207,11 @@ export default function ClusterPage() {
               </Notice>
             ) : (
               <Notice tone="ok" title="The cluster is healthy" />
+            )}
+            {repairHold && (
+              <Notice tone="info" title={holdTitle(repairHold)} action={<ResumeRepair />}>
+                {repairHold.reason}
+              </Notice>
             )}
             {warnings.length > 0 && (
               <Notice tone="warn" title="The cluster needs attention">

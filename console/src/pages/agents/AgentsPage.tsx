@@ -14,6 +14,7 @@ import { moveRow } from '../../ui/rowKeys'
 import { Tabs, useTab } from '../../ui/Tabs'
 import { AgentGroups } from './AgentGroups'
 import { AgentList } from './AgentList'
+import { ArchivedAgents } from './ArchivedAgents'
 import { Facets } from './Facets'
 import { useAgentFilter } from './useAgentFilter'
 import { useRowsPending } from './useAgentRows'
@@ -27,6 +28,14 @@ export default function AgentsPage() {
   const rowsPending = useRowsPending(filter) && view === 'list'
   const denial = useDenial(Permission.EDIT)
   const overlayDenial = useFleetEditDenial()
+  if (filter.state === 'archived') {
+    return (
+      <Page title="Agents">
+        <FilterBar />
+        <ArchivedAgents filter={filter} />
+      </Page>
+    )
+  }
   return (
     <Page
       title="Agents"
@@ -82,6 +91,7 @@ function FilterBar() {
   const apply = (changes: { selector?: string } = {}) =>
     url.set({ selector: selector.trim(), text: text.trim(), ...changes })
   const chips = CHIP_FILTERS.filter((key) => url.get(key))
+  const archived = url.get('state') === 'archived'
 
   return (
     <>
@@ -100,17 +110,24 @@ function FilterBar() {
           onChange={setSelector}
           onApply={(applied) => apply({ selector: applied })}
         />
-        <input
-          type="search"
-          aria-label="Search"
-          placeholder="Search names, attributes and errors"
-          value={text}
-          onChange={({ target: { value } }) => {
-            setText(value)
-            if (value === '' && url.get('text')) url.set({ text: '' })
-          }}
-        />
+        {!archived && (
+          <input
+            type="search"
+            aria-label="Search"
+            placeholder="Search names, attributes and errors"
+            value={text}
+            onChange={({ target: { value } }) => {
+              setText(value)
+              if (value === '' && url.get('text')) url.set({ text: '' })
+            }}
+          />
+        )}
         <Button type="submit">Filter</Button>
+        {!archived && (
+          <LinkButton variant="quiet" to={paths.agents({ state: 'archived', selector: url.get('selector') })}>
+            Archived pods
+          </LinkButton>
+        )}
         {(chips.length > 0 || url.get('selector') || url.get('text')) && (
           <LinkButton variant="quiet" to={paths.agents({ view: url.get('view'), by: url.get('by') })}>
             Clear

@@ -16,10 +16,12 @@ export const EVENTS = [
   EventType.COVERAGE_GAP,
   EventType.POLICY_VIOLATED,
   EventType.DATA_LOST,
+  EventType.BACKLOG_FOUND,
   EventType.SOURCE_STOPPED,
   EventType.INCIDENT_STARTED,
   EventType.INCIDENT_ENDED,
   EventType.TOKEN_WAITING,
+  EventType.CLUSTER_UNHEALTHY,
 ]
 
 export function AddWebhook({ onSecret }: { onSecret: (issued: Issued) => void }) {

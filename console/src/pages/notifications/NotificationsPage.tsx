@@ -62,7 +62,7 @@ export default function NotificationsPage() {
   return (
     <Page
       title="Notifications"
-      description="Signed webhooks for rollouts, approvals, outliers and coverage gaps."
+      description="Signed webhooks for rollouts, approvals, lost data, leaks and the cluster's health."
       actions={<AddWebhook onSecret={setIssued} />}
     >
       {issued && <SecretNotice label="signing secret" issued={issued} onDone={() => setIssued(undefined)} />}
