@@ -1,6 +1,7 @@
-// Lists a Muster server's agents and previews a family.
+// Lists a Muster server's agents and previews a family, or applies a manifest and follows its rollout.
 //
 //	go run . 127.0.0.1:4321 logs
+//	go run . 127.0.0.1:4321 ../family.yaml default
 package main
 
 import (
@@ -19,15 +20,15 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 3 {
-		log.Fatal("usage: go run . HOST:PORT FAMILY")
+	if len(os.Args) != 3 && len(os.Args) != 4 {
+		log.Fatal("usage: go run . HOST:PORT (FAMILY | FILE PLAN)")
 	}
-	if err := run(os.Args[1], os.Args[2]); err != nil {
+	if err := run(os.Args[1], os.Args[2:]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(address, family string) error {
+func run(address string, args []string) error {
 	// Plaintext is for loopback. Use credentials.NewTLS for any other server.
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -35,15 +36,21 @@ func run(address, family string) error {
 	}
 	defer conn.Close()
 
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
+	ctx := context.Background()
 	if token := os.Getenv("MUSTER_TOKEN"); token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
 	}
+	if len(args) == 2 {
+		return rollOut(ctx, conn, args[0], args[1])
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
 	if err := listAgents(ctx, musterv1.NewAgentServiceClient(conn)); err != nil {
 		return err
 	}
-	return preview(ctx, musterv1.NewFamilyServiceClient(conn), family)
+	_, err = preview(ctx, musterv1.NewFamilyServiceClient(conn), &musterv1.PreviewRequest{Family: args[0]})
+	return err
 }
 
 func listAgents(ctx context.Context, client musterv1.AgentServiceClient) error {
@@ -65,10 +72,12 @@ func listAgents(ctx context.Context, client musterv1.AgentServiceClient) error {
 	}
 }
 
-func preview(ctx context.Context, client musterv1.FamilyServiceClient, family string) error {
-	result, err := client.Preview(ctx, &musterv1.PreviewRequest{Family: family})
+// preview prints a preview and returns its ID.
+func preview(ctx context.Context, client musterv1.FamilyServiceClient, request *musterv1.PreviewRequest) (string, error) {
+	family := request.GetFamily()
+	result, err := client.Preview(ctx, request)
 	if err != nil {
-		return fmt.Errorf("preview %s: %w", family, err)
+		return "", fmt.Errorf("preview %s: %w", family, err)
 	}
 	fmt.Printf("%s revision %d would change %d agents\n", family, result.GetRevision(), result.GetChanged())
 	for _, role := range result.GetRoles() {
@@ -77,5 +86,5 @@ func preview(ctx context.Context, client musterv1.FamilyServiceClient, family st
 			fmt.Printf("%s wave %d: size %d, soak %d s\n", role.GetRole(), i+1, wave.GetAgents(), soak)
 		}
 	}
-	return nil
+	return result.GetId(), nil
 }

@@ -12,13 +12,13 @@ CLIENTS = {
     "go": [os.environ["GO_EXAMPLE"]],
     "python": [sys.executable, "-B", str(PYTHON_EXAMPLE / "main.py")],
 }
+ENVIRONMENT = {**os.environ, "PYTHONPATH": str(PYTHON_EXAMPLE / "gen")}
 NAMES = [f"agent-{index:06}" for index in range(2, 120)] + ["gateway-000000", "gateway-000001"]
 
 
 def run(client: str, family: str) -> subprocess.CompletedProcess[str]:
     command = [*CLIENTS[client], os.environ["MUSTER_SERVER"].removeprefix("http://"), family]
-    environment = {**os.environ, "PYTHONPATH": str(PYTHON_EXAMPLE / "gen")}
-    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120)
+    return subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=120)
 
 
 class ClientsTest(unittest.TestCase):

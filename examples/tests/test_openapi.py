@@ -1,4 +1,4 @@
-"""A client that is generated from /openapi.json rolls out a family. It assigns agents, so it must run last."""
+"""A client that is generated from /openapi.json rolls out a family. It assigns agents, so it runs late."""
 
 import importlib
 import json
