@@ -167,6 +167,10 @@ async fn slow_memory_stays_level_while_ten_times_as_many_pods_come_and_go() {
             holds(total == PODS, total)
         })
         .await;
+        if generation % 10 == 0 {
+            // The allocator returns what a burst of registrations has freed only after ten seconds.
+            tokio::time::sleep(Duration::from_secs(30)).await;
+        }
         resident.push(resident_mib(&server));
 
         fleet.stop().await;
