@@ -166,7 +166,7 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
     eventually("the budget", lambda: namespace.get("pdb", "muster-server")["status"]["disruptionsAllowed"] == 1)
 
     namespace.kubectl("delete", "pvc/data-muster-2", "pod/muster-2", "--timeout=2m")
-    eventually("the empty node's new ID", lambda: "node=102" in log("muster-2"))
+    eventually("the empty node's new ID", lambda: '"node":102' in log("muster-2"))
     status = admin.wait_until_healthy()
     assert {tuple(group) for group in voters(status)} == {(1, 3, 102)}, status
 
