@@ -507,7 +507,8 @@ mod tests {
             ..unreachable_node(node)
         };
         let voter = of(&[reporting(1, 1, 7, 50), reporting(2, 1, 7, 50), lost(3)]);
-        assert!(voter.waits_for[0].starts_with("the replicas of node 3, which is lost"));
+        assert!(voter.waits_for[0].starts_with("node 3 at "));
+        assert!(voter.waits_for[0].ends_with("add a node to its region to take its replicas"));
 
         let spare = of(&[
             reporting(1, 1, 7, 50),
