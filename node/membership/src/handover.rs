@@ -50,7 +50,7 @@ pub async fn change_as_leader(
     peers.change(peers.id(), group, change).await
 }
 
-/// Refuses voters that could cost the group its quorum. Whoever chose them may have seen the group long ago.
+/// Refuses voters that could cost the group its quorum. The plan that chose them may be out of date.
 fn check_voters(leader: &GroupDescription, voters: &[u64]) -> Result<(), ChangeError> {
     let state = observe::group_state(leader);
     let is_ready = |id: &NodeId| state.voters.contains(id) || state.caught_up.contains(id);

@@ -1,7 +1,7 @@
 //! Cluster membership: which nodes belong to the cluster, and where its replicas and leaders are.
 //!
 //! - [`registry`] stores joins and removals in the control group.
-//! - [`contacts`] finds the nodes that are silent, cannot be called or have a wrong clock.
+//! - [`contacts`] tracks which nodes are silent or cannot be called.
 //! - [`observe`] collects the nodes' statuses into a [`Topology`].
 //! - [`plan`] derives the steps towards a good placement, and [`reconcile`] executes them.
 //! - [`repair`] replaces a lost node's votes, and [`succession`] lets a node with an empty disk join again.

@@ -24,7 +24,7 @@ pub enum Start {
     Rejoin(Vec<String>),
 }
 
-/// Waits until every other initial member has confirmed that it knows no other disk under this node's ID, or one knows one.
+/// Asks the other initial members whether they know another disk under this node's ID, and waits for all unless one does.
 ///
 /// A sole initial member has no peer to ask, so it waits for calls from nodes that joined it earlier.
 pub async fn bootstrap_or_rejoin(cluster: &Cluster) -> Start {

@@ -14,7 +14,7 @@ pub const WEBHOOKS_MAX: usize = 20;
 
 pub type Webhook = Doc<store::Webhook>;
 
-/// Who gets events.
+/// The destinations of events: the webhooks, and the log that `WatchEvents` reads.
 #[derive(Default)]
 pub(super) struct Subscribers {
     pub webhooks: Vec<Webhook>,

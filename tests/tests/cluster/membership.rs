@@ -248,7 +248,7 @@ async fn founders_that_have_lost_their_disks_found_no_cluster_beside_the_one_tha
         cluster.has_logged(&node(id), PATIENCE, &["has had another data directory"]);
     }
 
-    // Without a quorum nobody can replace them, so they wait for an operator's rescue.
+    // The cluster cannot replace them without a quorum, so they wait for an operator to recover it.
     tokio::time::sleep(Duration::from_secs(5)).await;
     for id in [1, 2] {
         assert!(!cluster.path(&node(id)).join("node.json").exists());

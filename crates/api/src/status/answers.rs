@@ -39,7 +39,7 @@ fn claim(level: ClaimLevel, subject: ClaimSubject, summary: impl Into<String>) -
     }
 }
 
-/// Nothing for a healthy cluster. Its first problem is the one that causes the others.
+/// Nothing for a healthy cluster. Otherwise its first problem and its first warning.
 pub fn of_cluster(cluster: &api::Cluster) -> Vec<Claim> {
     let problem = cluster.waits_for.first().map(|it| {
         let summary = format!("Muster's cluster is waiting for {it}");
