@@ -489,8 +489,7 @@ impl Agent {
                 Ok(())
             }
             Way::Back(doc) => {
-                let goes = goes_back(doc, grant.listed(doc)) || grant.undoes_superseded(doc);
-                said(goes, "nothing goes back")?;
+                said(goes_back(doc, grant.listed(doc)), "nothing goes back")?;
                 said(
                     self.said_since(doc) != Some(from),
                     "a person has said since that it stays",
