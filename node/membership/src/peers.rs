@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use partition::Partition;
 use partition::client::Partitions;
 use partition::clock::Clock;
 use partition::ledger::Log;
@@ -20,6 +21,8 @@ pub trait Peers: Send + Sync {
     fn id(&self) -> NodeId;
     /// The control documents and the partition layout, as far as this node has applied them.
     fn local(&self) -> &Partitions;
+    /// This node's replicas of partitions.
+    fn hosted(&self) -> Vec<Arc<Partition>>;
     fn control_log(&self) -> &dyn Log;
     fn transfers(&self) -> &Transfers;
     fn contacts(&self) -> &Contacts;

@@ -1,12 +1,13 @@
 //! Every node calls every other once a second, to keep its contacts and its clock.
 
 use futures::future::join_all;
+use partition::clock::TOLERANCE_MS;
 use raft_ids::NodeId;
 
 use crate::peers::Peers;
 
-/// Calls the other nodes and adjusts this one's clock. Returns how far its time has moved, in milliseconds.
-pub async fn probe(peers: &dyn Peers) -> i64 {
+/// Calls the other nodes and adjusts this one's clock.
+pub async fn probe(peers: &dyn Peers) {
     let others: Vec<NodeId> = {
         let (addresses, documents) = (peers.addresses(), peers.local().control.read());
         let is_gone = |id: &NodeId| documents.nodes.get(&id.0).is_some_and(|it| it.value.gone);
@@ -29,7 +30,11 @@ pub async fn probe(peers: &dyn Peers) -> i64 {
     let clocks = Vec::from_iter(clocks.into_iter().flatten());
     // Nodes that are lost for good must not keep the rest from being a majority.
     let lost = others.iter().filter(|id| peers.contacts().is_lost(**id));
-    peers
-        .clock()
-        .follow(&clocks, 1 + others.len() - lost.count())
+    let moved_ms = (peers.clock()).follow(&clocks, 1 + others.len() - lost.count());
+
+    // An agent's intervals never go back, so one sample with a future time would move its later matches there too.
+    if moved_ms.unsigned_abs() > TOLERANCE_MS {
+        tracing::warn!(moved_ms, "corrected the time that this process goes by");
+        peers.hosted().iter().for_each(|it| it.reset_usage());
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use membership::contacts::Contacts;
 use membership::{ChangeError, Peers, Transfers};
+use partition::Partition;
 use partition::client::Partitions;
 use partition::clock::{CLOCK, Clock};
 use partition::ledger::Log;
@@ -25,6 +26,10 @@ impl Peers for Node {
 
     fn local(&self) -> &Partitions {
         &self.context
+    }
+
+    fn hosted(&self) -> Vec<Arc<Partition>> {
+        Node::hosted(self)
     }
 
     fn control_log(&self) -> &dyn Log {

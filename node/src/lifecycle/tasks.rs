@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use membership::contacts::PROBE_INTERVAL;
 use membership::{handover, reconcile, regions};
-use partition::clock::TOLERANCE_MS;
 use partition::runtime::{Instant, every, unblock};
 use partition::tasks::RENEW;
 use partition::{chain, millis};
@@ -113,11 +112,7 @@ impl Node {
 }
 
 async fn probe(node: Arc<Node>) {
-    let moved_ms = membership::probe(&*node).await;
-    if moved_ms.unsigned_abs() > TOLERANCE_MS {
-        tracing::warn!(moved_ms, "corrected the time that this process goes by");
-        node.hosted().iter().for_each(|it| it.reset_usage());
-    }
+    membership::probe(&*node).await;
 }
 
 async fn note_run(node: Arc<Node>) {

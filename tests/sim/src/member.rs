@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use control::Context;
-use futures::FutureExt;
 use membership::contacts::{self, Contacts};
 use membership::{ChangeError, NodeId, Peers, Transfers, handover, observe, reconcile};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, EmptyNode, Instant};
+use partition::Partition;
 use partition::client::Partitions;
 use partition::clock::Clock;
 use partition::ledger::Log;
@@ -43,6 +43,7 @@ pub struct Member {
     cluster: Arc<Cluster>,
     process: Arc<Process>,
     context: Context,
+    hosted: Vec<Arc<Partition>>,
     transfers: Transfers,
     contacts: Contacts,
     started_ms: u64,
@@ -54,11 +55,17 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn start(cluster: &Arc<Cluster>, process: &Arc<Process>, context: Context) -> Arc<Self> {
+    pub fn start(
+        cluster: &Arc<Cluster>,
+        process: &Arc<Process>,
+        context: Context,
+        hosted: Vec<Arc<Partition>>,
+    ) -> Arc<Self> {
         let member = Arc::new(Member {
             cluster: cluster.clone(),
             process: process.clone(),
             context,
+            hosted,
             transfers: Transfers::default(),
             contacts: Contacts::new(Duration::from_millis(REPAIR_AFTER_MS)),
             started_ms: now_ms(),
@@ -70,7 +77,7 @@ impl Member {
         let (this, life) = (member.clone(), process.life.clone());
         process.spawn(async move {
             let resign = |()| handover::resign_if_unfit(&*this);
-            let probe = |()| membership::probe(&*this).map(drop);
+            let probe = |()| membership::probe(&*this);
             futures::join!(
                 every(contacts::PROBE_INTERVAL, life.clone(), (), probe),
                 reconcile::run(&*this, life.clone()),
@@ -245,6 +252,10 @@ impl Peers for Member {
 
     fn local(&self) -> &Partitions {
         &self.context
+    }
+
+    fn hosted(&self) -> Vec<Arc<Partition>> {
+        self.hosted.clone()
     }
 
     fn control_log(&self) -> &dyn Log {

@@ -88,7 +88,12 @@ impl Server {
             Default::default(),
         );
         let server = Arc::new(Server {
-            member: Member::start(cluster, &process, context.clone()),
+            member: Member::start(
+                cluster,
+                &process,
+                context.clone(),
+                partitions.values().cloned().collect(),
+            ),
             context,
             process: Arc::clone(&process),
             partitions,
