@@ -101,6 +101,13 @@ fn invariants_hold_after_each_event_while_the_cluster_repairs_itself() {
     }
 }
 
+/// The agent's first config comes from a wave while another family claims it, and that wave's rollout is superseded.
+#[test]
+fn an_agent_without_an_owner_goes_back_to_the_family_that_claimed_it() {
+    let report = run(Plan::with_repairs(500_178));
+    assert!(report.broken.is_none(), "{:?}", report.broken);
+}
+
 /// Too few rollouts of troubled worlds get that far.
 #[test]
 fn invariants_hold_when_a_rollout_takes_agents_over() {

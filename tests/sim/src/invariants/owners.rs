@@ -412,11 +412,17 @@ impl Agent {
     }
 
     /// It had no owner.
-    fn comes(&self, grant: &Grant<'_>) -> Result<(), String> {
+    fn comes(&mut self, grant: &Grant<'_>) -> Result<(), String> {
         match grant.way {
             Way::Outside => said(grant.is_claimed(), "who claims it is another"),
             Way::Wave(_, doc) => {
                 said(gives(doc, grant.listed(doc)), "its wave is not open")?;
+
+                // Without this wave it would have joined the family that claims it, so a rollback sends it there.
+                if let Some(other) = grant.claimant().filter(|it| *it != grant.to) {
+                    let had = (other.to_owned(), doc.opened);
+                    self.had.insert(grant.to.to_owned(), had);
+                }
                 said(matches(grant.to, grant.label), "does not match")
             }
             Way::Back(_) => Err("had nothing to go back to".to_owned()),
@@ -489,7 +495,8 @@ impl Agent {
                 Ok(())
             }
             Way::Back(doc) => {
-                said(goes_back(doc, grant.listed(doc)), "nothing goes back")?;
+                let goes = goes_back(doc, grant.listed(doc)) || grant.undoes_superseded(doc);
+                said(goes, "nothing goes back")?;
                 said(
                     self.said_since(doc) != Some(from),
                     "a person has said since that it stays",
@@ -558,8 +565,12 @@ impl Grant<'_> {
         all && had && self.listed(doc).is_none()
     }
 
-    /// Is it the highest family that wants it, of those that let new agents in?
     fn is_claimed(&self) -> bool {
+        self.claimant() == Some(self.to)
+    }
+
+    /// The highest family that wants the agent, of those that let new agents in.
+    fn claimant(&self) -> Option<&'static str> {
         let lets_in = |name: &str| {
             let family = self.documents.family(name);
             let open = family.rollout.as_ref();
@@ -571,7 +582,7 @@ impl Grant<'_> {
         let claim = families::all().filter(|(name, ..)| lets_in(name));
         let claim = claim.filter(|(name, ..)| matches(name, self.label));
         let highest = claim.max_by_key(|(_, precedence, _)| *precedence);
-        highest.is_some_and(|(name, ..)| name == self.to)
+        highest.map(|(name, ..)| name)
     }
 
     /// Is it on the list of a rollout of its owner's that has not come to it, and has what everybody has until then?
