@@ -35,6 +35,7 @@ mod topology;
 
 pub use error::{ChangeError, RegistryError};
 pub use peers::{Peers, Transfers};
+pub use placement::has_spares;
 pub use probe::probe;
 pub use raft_ids::{GroupId, NodeId};
 pub use topology::{CONTROL, GroupState, NodeState, Topology, group_of};

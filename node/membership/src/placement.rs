@@ -81,6 +81,12 @@ pub(crate) fn spare(cluster: &Topology, group: GroupId, lost: NodeId) -> Option<
     spares.filter(is_spare).min_by_key(rank)
 }
 
+/// Whether each of a lost node's votes has a node to move to.
+pub fn has_spares(cluster: &Topology, lost: NodeId) -> bool {
+    let mut voted = (cluster.groups.iter()).filter(|(_, it)| it.voters.contains(&lost));
+    voted.all(|(group, _)| spare(cluster, *group, lost).is_some())
+}
+
 /// Five voters, unless one failure domain would have three of them while three voters could survive the loss of any.
 /// The domains are the regions, or the zones if there is only one region.
 fn control_size(cluster: &Topology, nodes: &BTreeSet<NodeId>) -> usize {

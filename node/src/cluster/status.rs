@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools;
-use membership::{NodeId, observe::Observed};
+use membership::observe::{self, Observed};
+use membership::{NodeId, Topology};
 use proto::api::{Cluster, ClusterGateway, ClusterGroup, ClusterNode, ClusterReplica};
 use proto::cluster::{GatewayDescription, GroupDescription, Voters};
 use state::layout::group_name;
@@ -15,24 +16,38 @@ use crate::local::Node;
 /// A replica that lags by more entries than this is reported as catching up.
 const LAG_ENTRIES_MAX: u64 = 10_000;
 
+/// What decides whether a lost node's replicas can move.
+struct Repair {
+    is_held: bool,
+    topology: Topology,
+}
+
 /// The status of the groups of this node's cluster, given the nodes' reports.
 pub fn of(node: &Node, found: &[Observed]) -> Cluster {
     let names = node.group_ids().map(|id| (id, group_name(id))).collect();
     let name = node.cluster.as_ref().map(|it| it.config.name.clone());
-    let is_held = membership::repair::hold(&node.control_ledger).is_ok_and(|it| it.is_some());
+    let repair = Repair {
+        is_held: membership::repair::hold(&node.control_ledger).is_ok_and(|it| it.is_some()),
+        topology: observe::topology(node, found),
+    };
     Cluster {
         answered_by: node.id().0,
-        ..view(name.unwrap_or_default(), found, &names, is_held)
+        ..view(name.unwrap_or_default(), found, &names, &repair)
     }
 }
 
 /// `names` maps group IDs to group names.
-fn view(name: String, found: &[Observed], names: &BTreeMap<u32, String>, is_held: bool) -> Cluster {
+fn view(
+    name: String,
+    found: &[Observed],
+    names: &BTreeMap<u32, String>,
+    repair: &Repair,
+) -> Cluster {
     let groups = names.iter().map(|(id, name)| group(*id, name, found));
     let groups: Vec<_> = groups.collect();
     let nodes: Vec<_> = found.iter().map(|found| node(found, &groups)).collect();
     let gateways = gateways(found);
-    let mut waits_for = node_problems(&nodes, &groups, is_held);
+    let mut waits_for = node_problems(&nodes, &groups, repair);
     waits_for.extend(groups.iter().filter_map(group_problem));
     waits_for.extend(disconnected_pairs(found));
     if groups
@@ -98,39 +113,26 @@ fn is_repaired(node: &ClusterNode, groups: &[ClusterGroup]) -> bool {
 }
 
 /// Why a lost node still has votes.
-fn why_unrepaired(
-    lost: &ClusterNode,
-    nodes: &[ClusterNode],
-    groups: &[ClusterGroup],
-    is_held: bool,
-) -> &'static str {
-    let votes =
-        |group: &ClusterGroup, id| group.replicas.iter().any(|it| it.node == id && it.votes);
-    let mut its_groups = groups.iter().filter(|it| votes(it, lost.id));
-    let has_spare = |group: &ClusterGroup| {
-        let mut near = nodes
-            .iter()
-            .filter(|it| it.answers && !it.leaves && it.region == lost.region);
-        near.any(|it| !votes(group, it.id))
-    };
+fn why_unrepaired(lost: u64, groups: &[ClusterGroup], repair: &Repair) -> &'static str {
+    let votes = |group: &&ClusterGroup| group.replicas.iter().any(|it| it.node == lost && it.votes);
 
-    if its_groups.clone().any(|it| it.leader == 0) {
+    if groups.iter().filter(votes).any(|it| it.leader == 0) {
         "its replicas cannot move without a quorum, so start it with its data"
-    } else if is_held {
+    } else if repair.is_held {
         "start it with its data, or run `muster cluster resume-repair`"
-    } else if its_groups.all(has_spare) {
+    } else if membership::has_spares(&repair.topology, NodeId(lost)) {
         "its replicas are moving to other nodes"
     } else {
         "restart it, or add a node to its region to take its replicas"
     }
 }
 
-fn node_problems(nodes: &[ClusterNode], groups: &[ClusterGroup], is_held: bool) -> Vec<String> {
+fn node_problems(nodes: &[ClusterNode], groups: &[ClusterGroup], repair: &Repair) -> Vec<String> {
     let mut problems = Vec::new();
     for node in nodes.iter().filter(|it| !is_repaired(it, groups)) {
         let ClusterNode { id, address, .. } = node;
         if node.lost {
-            let why = why_unrepaired(node, nodes, groups, is_held);
+            let why = why_unrepaired(*id, groups, repair);
             problems.push(format!(
                 "node {id} at {address}, which is lost or has an empty disk: {why}"
             ));
@@ -430,12 +432,24 @@ mod tests {
         }
     }
 
+    /// Nodes 1 to 3 vote, and no other can take a vote.
     fn of(found: &[Observed]) -> Cluster {
+        let control = membership::GroupState {
+            voters: [1, 2, 3].map(NodeId).into(),
+            ..Default::default()
+        };
+        let repair = Repair {
+            is_held: false,
+            topology: Topology {
+                groups: [(membership::CONTROL, control)].into(),
+                ..Topology::default()
+            },
+        };
         view(
             "prod".into(),
             found,
             &BTreeMap::from([(0, "control".into())]),
-            false,
+            &repair,
         )
     }
 
