@@ -6,6 +6,7 @@ mod collector_upgrades;
 mod coverage;
 mod delivery_status;
 mod drift;
+mod labels;
 mod ownership;
 mod pods;
 mod reports;
