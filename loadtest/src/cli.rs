@@ -11,6 +11,7 @@ use clap::{Args, Parser, Subcommand};
 use muster_loadtest::agent::{Options, capability};
 use muster_loadtest::bench::Plan;
 use muster_loadtest::churn;
+use muster_loadtest::collector::Distribution;
 use muster_loadtest::fleet::{FleetConfig, Transport};
 use muster_loadtest::pod::Pods;
 use muster_loadtest::script::ScriptFile;
@@ -91,18 +92,8 @@ pub enum Command {
     BenchChange(BenchChange),
     /// Send collectors' own metrics at a fixed interval; prints JSON.
     BenchMetrics(BenchMetrics),
-    /// Serve prepared responses, as a baseline for bench-idle --plain and for rollout scenarios.
-    BareServer {
-        /// After SIGUSR1, offer this collector config to each polling agent once, gzipped.
-        #[arg(long, value_name = "FILE")]
-        offer: Option<PathBuf>,
-        /// Address to listen on; port 0 selects a free port.
-        #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:4399")]
-        listen: std::net::SocketAddr,
-        /// Allow an address that other machines can reach.
-        #[arg(long)]
-        allow_remote: bool,
-    },
+    /// Serve prepared responses and inflate exports, as a baseline for benchmarks.
+    BareServer(BareArgs),
     /// Print a shell completion script.
     Completion {
         /// Shell to generate it for.
@@ -140,6 +131,25 @@ pub struct Run {
 }
 
 #[derive(Debug, Args)]
+pub struct BareArgs {
+    /// After SIGUSR1, offer this collector config to each agent once. Repeat it for a config of several files.
+    #[arg(long, value_name = "FILE")]
+    pub offer: Vec<PathBuf>,
+    /// Address to listen on; port 0 selects a free port.
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:4399")]
+    pub listen: std::net::SocketAddr,
+    /// Serve TLS with this certificate (PEM).
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    pub tls_cert: Option<PathBuf>,
+    /// The certificate's private key (PEM).
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// Allow an address that other machines can reach.
+    #[arg(long)]
+    pub allow_remote: bool,
+}
+
+#[derive(Debug, Args)]
 #[command(next_help_heading = "Fleet")]
 pub struct FleetArgs {
     /// Number of agents; --roles is scaled to this total [default: the sum of the roles, or 50].
@@ -163,6 +173,9 @@ pub struct FleetArgs {
     /// What the agents report about themselves.
     #[arg(long, value_enum, default_value = "varied")]
     pub pods: Pods,
+    /// The collector that the agents run.
+    #[arg(long, value_enum, default_value = "contrib")]
+    pub distribution: Distribution,
     /// Random seed for UIDs and attributes; the same seed produces the same fleet.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -317,6 +330,7 @@ impl FleetArgs {
             roles: scaled(&self.roles, self.agents),
             seed: self.seed,
             pods: self.pods,
+            distribution: self.distribution,
             options,
             scripts,
             token: self.token.clone(),

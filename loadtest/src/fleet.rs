@@ -155,7 +155,8 @@ impl Fleet {
         let drawn = |index: usize| {
             let number = self.config.numbering.number(index);
             let mut identity =
-                Identity::in_pod(self.config.seed, number as u64, role, self.config.pods);
+                Identity::in_pod(self.config.seed, number as u64, role, self.config.pods)
+                    .with_distribution(self.config.distribution);
             (identity.non_identifying).extend(self.config.attributes.clone());
             identity
         };

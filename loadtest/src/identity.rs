@@ -95,6 +95,16 @@ impl Identity {
         }
     }
 
+    /// The same agent with another collector.
+    pub fn with_distribution(mut self, distribution: Distribution) -> Self {
+        let name = distribution.binary().to_owned();
+        self.identifying.insert("service.name".to_owned(), name);
+        Identity {
+            distribution,
+            ..self
+        }
+    }
+
     /// Empty if it has no such attribute of its own.
     pub(crate) fn attribute(&self, key: &str) -> &str {
         self.non_identifying.get(key).map_or("", String::as_str)

@@ -1,17 +1,16 @@
 //! `muster-loadtest`: simulated supervisors from the command line.
 
+mod bare;
 mod cli;
 mod launch;
 mod regions;
 mod run;
 
-use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
-use muster_loadtest::bench::{self, Outcome, Plan, bare::BareServer};
-use tokio::signal::unix::{SignalKind, signal};
+use muster_loadtest::bench::{self, Outcome, Plan};
 
 use cli::{Cli, Command};
 
@@ -46,11 +45,7 @@ async fn main() -> ExitCode {
             })
             .await
         }
-        Command::BareServer {
-            offer,
-            listen,
-            allow_remote,
-        } => bare(listen, allow_remote, offer.as_deref()).await,
+        Command::BareServer(args) => bare::run(args).await,
         Command::Completion { shell } => {
             clap_complete::generate(
                 shell,
@@ -81,38 +76,5 @@ where
     eprintln!("pid {}", std::process::id());
     let outcome = Box::pin(measure(plan?)).await?;
     println!("{}", serde_json::to_string_pretty(&outcome)?);
-    Ok(())
-}
-
-async fn bare(
-    listen: std::net::SocketAddr,
-    allow_remote: bool,
-    offer: Option<&Path>,
-) -> anyhow::Result<()> {
-    if !listen.ip().is_loopback() && !allow_remote {
-        anyhow::bail!(
-            "{listen} can be reached from other machines; say --allow-remote if that is meant"
-        );
-    }
-    let read = |path: &Path| {
-        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
-    };
-    let config = offer.map(read).transpose()?;
-    let mut wave_opens = signal(SignalKind::user_defined1())?;
-    let server = BareServer::bind(listen)
-        .await
-        .with_context(|| format!("could not listen on {listen}"))?;
-    eprintln!("pid {}", std::process::id());
-    println!("listening on {}", server.address);
-    let responses = server.responses.clone();
-    let offering = async {
-        wave_opens.recv().await;
-        config.map_or(Ok(()), |config| responses.offer(&config))
-    };
-    tokio::select! {
-        () = server.run() => {}
-        Err(error) = offering => return Err(error.into()),
-        _ = tokio::signal::ctrl_c() => {}
-    }
     Ok(())
 }

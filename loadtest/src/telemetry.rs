@@ -1,33 +1,33 @@
 //! A simulated collector's own metrics: where its config sends them, and the task that does so.
 
+mod client;
 mod counters;
+mod encode;
 pub mod logs;
 mod meter;
+mod pipelines;
 
-use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
+pub(crate) use client::{Client, GZIP_WINDOW_BITS};
 pub use counters::Data;
-pub use meter::{Condition, Meter, Pipelines};
+pub use meter::{Condition, Meter};
+pub use pipelines::Pipelines;
 
 use crate::agent::SimAgent;
-use crate::transport::{BoxError, Endpoint, Route, Sender};
+use crate::transport::{Endpoint, Route};
 
 /// The path of OTLP/HTTP.
 pub const PATH: &str = "/v1/metrics";
 
 const DEFAULT_INTERVAL_MS: u64 = 60_000;
 const INTERVAL_MIN_MS: u64 = 100;
-const TIMEOUT: Duration = Duration::from_secs(10);
-const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// Marks a value that the host supplies. A simulated host supplies its agent's server and token.
 const FROM_HOST: &str = "${env:";
@@ -89,75 +89,6 @@ impl Reader {
         };
         let headers = self.headers.iter().filter_map(resolve).collect();
         Ok(Client::new(endpoint, headers, self.gzip, route.tls.clone()))
-    }
-}
-
-/// One collector's OTLP/HTTP client. It keeps its connection for as long as the server does.
-pub(crate) struct Client {
-    endpoint: Endpoint,
-    headers: Vec<(String, String)>,
-    gzip: bool,
-    tls: Arc<rustls::ClientConfig>,
-    connection: Option<Sender>,
-}
-
-impl Client {
-    pub fn new(
-        endpoint: Endpoint,
-        headers: Vec<(String, String)>,
-        gzip: bool,
-        tls: Arc<rustls::ClientConfig>,
-    ) -> Self {
-        Client {
-            endpoint,
-            headers,
-            gzip,
-            tls,
-            connection: None,
-        }
-    }
-
-    /// Returns the status of the response.
-    pub async fn export(&mut self, request: Vec<u8>) -> Result<u16, BoxError> {
-        self.send(self.body(request)?).await
-    }
-
-    /// A request as it is sent.
-    pub fn body(&self, request: Vec<u8>) -> std::io::Result<Bytes> {
-        if !self.gzip {
-            return Ok(request.into());
-        }
-        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
-        encoder.write_all(&request)?;
-        Ok(encoder.finish()?.into())
-    }
-
-    /// As [`Client::export`], for a result of [`Client::body`].
-    pub async fn send(&mut self, body: Bytes) -> Result<u16, BoxError> {
-        tokio::time::timeout(TIMEOUT, self.post(body)).await?
-    }
-
-    async fn post(&mut self, body: Bytes) -> Result<u16, BoxError> {
-        let mut request = http::Request::post(&self.endpoint.path)
-            .header("host", self.endpoint.authority())
-            .header("content-type", "application/x-protobuf");
-        for (name, value) in &self.headers {
-            request = request.header(name, value);
-        }
-        if self.gzip {
-            // As the real collector, which does not state the length of a compressed body.
-            request = request
-                .header("content-encoding", "gzip")
-                .header("transfer-encoding", "chunked");
-        }
-        let kept = self.connection.take();
-        let mut sender = self.endpoint.connect(kept, &self.tls).await?;
-        let response = sender.send_request(request.body(Full::from(body))?).await?;
-        let (head, body) = response.into_parts();
-        Limited::new(body, ANSWER_BYTES_MAX).collect().await?;
-        let is_closed = head.headers.get("connection").is_some_and(|v| v == "close");
-        self.connection = (!is_closed).then_some(sender);
-        Ok(head.status.as_u16())
     }
 }
 

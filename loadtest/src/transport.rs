@@ -5,8 +5,9 @@
 //! Unlike the real supervisor, a settings offer without a certificate does not turn verification off.
 
 pub(crate) mod http;
+pub(crate) mod http1;
 pub(crate) mod pool;
-mod pooled;
+mod socket;
 pub(crate) mod ws;
 
 use std::path::Path;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::client::conn::http1;
+use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName};
@@ -29,7 +30,7 @@ const DIAL_MAX: Duration = Duration::from_secs(10);
 /// Answers above this are given up; the specification's receive limit.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-pub(crate) type Sender = http1::SendRequest<Full<Bytes>>;
+pub(crate) type Sender = SendRequest<Full<Bytes>>;
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a server cannot be used.
@@ -176,7 +177,7 @@ impl Endpoint {
             return Ok(sender);
         }
         let stream = self.dial(tls).await?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await?;
         tokio::spawn(connection);
         Ok(sender)
     }

@@ -104,7 +104,7 @@ async fn export(
                 }
                 Content::Log(body) => agent.client.send(body.clone()).await,
             };
-            match status.map_err(std::io::Error::other)? {
+            match status? {
                 200 => (tally.latency).saturating_record(sent.elapsed().as_micros() as u64),
                 _ => tally.non_200 += 1,
             }

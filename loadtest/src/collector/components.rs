@@ -9,7 +9,7 @@ use serde::Deserialize;
 use crate::identity::pair;
 
 /// Which collector binary a supervisor runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Distribution {
     /// otelcol: the core components.
@@ -19,6 +19,8 @@ pub enum Distribution {
     Contrib,
     /// otelcol-k8s: what a cluster needs.
     K8s,
+    /// otelcol-muster: contrib's components, and Muster's processor that masks sensitive data.
+    Muster,
 }
 
 /// Kind, Go module prefix, and names; the core list, then what contrib adds, then what k8s adds.
@@ -134,13 +136,13 @@ impl Distribution {
             Distribution::Core => "otelcol",
             Distribution::Contrib => "otelcol-contrib",
             Distribution::K8s => "otelcol-k8s",
+            Distribution::Muster => "otelcol-muster",
         }
     }
 
     /// The full list, with its hash.
     pub fn components(self) -> &'static AvailableComponents {
-        static LISTS: [OnceLock<AvailableComponents>; 3] =
-            [OnceLock::new(), OnceLock::new(), OnceLock::new()];
+        static LISTS: [OnceLock<AvailableComponents>; 4] = [const { OnceLock::new() }; 4];
         LISTS[self as usize].get_or_init(|| list(self))
     }
 
@@ -159,7 +161,7 @@ fn list(distribution: Distribution) -> AvailableComponents {
     for (kind, module, core, contrib, k8s) in KINDS {
         let added = match distribution {
             Distribution::Core => &[],
-            Distribution::Contrib => contrib,
+            Distribution::Contrib | Distribution::Muster => contrib,
             Distribution::K8s => k8s,
         };
         let own = core
@@ -172,8 +174,13 @@ fn list(distribution: Distribution) -> AvailableComponents {
                 "v0.161.0",
             )
         });
+        let native = (distribution == Distribution::Muster && kind == "processors").then_some((
+            "sensitive_data",
+            "muster.example",
+            "v0.7.0",
+        ));
         let mut of_kind = BTreeMap::new();
-        for (name, root, version) in own.chain(added) {
+        for (name, root, version) in own.chain(added).chain(native) {
             let module = format!(
                 "{root}/{module}/{}{module} {version}",
                 name.replace('_', "")

@@ -31,6 +31,9 @@ const NODE: &str = "MUSTER-SIM-NODE";
 const NAME: &str = "MUSTER-SIM-NAME";
 const ATTRIBUTES: &str = "MUSTER-SIM-ATTRIBUTES";
 
+/// Room for the values that an agent puts in.
+const OWN_BYTES: usize = 4096;
+
 const FIELDS: [(&str, Field); 6] = [
     (UID_PLACEHOLDER, Field::Uid),
     (PORT_PLACEHOLDER, Field::Port),
@@ -78,7 +81,8 @@ impl Reported {
     }
 
     pub fn text(&self, uid: Uid, identity: &Identity, pod: Pod) -> String {
-        let mut text = String::new();
+        let fixed: usize = self.0.iter().map(|(piece, _)| piece.len()).sum();
+        let mut text = String::with_capacity(fixed + OWN_BYTES);
         for (piece, field) in &self.0 {
             text += piece;
             text += &match field {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::agent::{Options, Wire};
+use crate::collector::Distribution;
 use crate::pod::Pods;
 use crate::script::ScriptFile;
 
@@ -70,6 +71,7 @@ pub struct FleetConfig {
     /// Decides uids and attributes.
     pub seed: u64,
     pub pods: Pods,
+    pub distribution: Distribution,
     /// Which agents of a larger fleet these are.
     pub numbering: Numbering,
     /// Non-identifying attributes that replace or add to the drawn ones.
@@ -114,6 +116,7 @@ impl FleetConfig {
             roles: vec![("agent".to_owned(), agents)],
             seed: 1,
             pods: Pods::Minimal,
+            distribution: Distribution::default(),
             numbering: Numbering::WHOLE,
             attributes: BTreeMap::new(),
             options: Options::default(),

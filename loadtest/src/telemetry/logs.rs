@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
-use opentelemetry_proto::tonic::resource::v1::Resource;
 use prost::Message;
 
 pub const PATH: &str = "/v1/metrics/logs";
@@ -20,8 +19,8 @@ struct Request {
 
 #[derive(Clone, PartialEq, Message)]
 struct ResourceLogs {
-    #[prost(message, optional, tag = "1")]
-    resource: Option<Resource>,
+    #[prost(bytes = "vec", tag = "1")]
+    resource: Vec<u8>,
     #[prost(message, optional, tag = "2")]
     scope_logs: Option<ScopeLogs>,
 }
@@ -47,8 +46,8 @@ struct LogRecord {
     attributes: Vec<KeyValue>,
 }
 
-/// An encoded `ExportLogsServiceRequest`. `now` is the time since 1970.
-pub fn unauthorised(resource: &Resource, now: Duration) -> Vec<u8> {
+/// An encoded `ExportLogsServiceRequest`. `resource` is encoded, and `now` is the time since 1970.
+pub fn unauthorised(resource: &[u8], now: Duration) -> Vec<u8> {
     let error = "not retryable error: Permanent error: rpc error: code = Unauthenticated desc = error exporting items, \
         request to https://otlp.example.com:4318/v1/logs responded with HTTP Status Code 401, Message=, Details=[]";
     let record = LogRecord {
@@ -70,7 +69,7 @@ pub fn unauthorised(resource: &Resource, now: Duration) -> Vec<u8> {
         ..InstrumentationScope::default()
     };
     let resource_logs = Some(ResourceLogs {
-        resource: Some(resource.clone()),
+        resource: resource.to_vec(),
         scope_logs: Some(ScopeLogs {
             scope: Some(scope),
             log_records: vec![record.encode_to_vec(); RECORDS],

@@ -3,34 +3,24 @@
 //! Each agent has a usual load, drawn from its seed, which varies between exports and sometimes bursts. CPU and memory
 //! follow the load.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::common::v1::{InstrumentationScope, KeyValue};
-use opentelemetry_proto::tonic::metrics::v1::{
-    self as otlp, AggregationTemporality, Metric, NumberDataPoint as Point, metric::Data,
-    number_data_point::Value as Number,
-};
+use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use prost::Message;
 use proto::uid::Uid;
-use serde_json::Value;
 
-use super::counters::{self, Counters};
+use super::counters;
+use super::encode::{self, Kind, Number, Scope, Times};
+use super::pipelines::{Pipelines, SIGNALS, Shares};
 use crate::identity::Identity;
 
 const MIB: f64 = 1024.0 * 1024.0;
 const QUEUE_BATCHES: f64 = 1000.0;
 /// How long a blocked exporter's queue takes to fill.
 const QUEUE_SECONDS: f64 = 5.0;
-
-/// Each signal's name in pipelines, and its items' name in metrics.
-const SIGNALS: [(&str, &str); 3] = [
-    ("traces", "spans"),
-    ("metrics", "metric_points"),
-    ("logs", "log_records"),
-];
 
 /// The size of one item of each signal, as uncompressed OTLP.
 const ITEM_BYTES: [f64; 3] = [400.0, 90.0, 250.0];
@@ -65,120 +55,6 @@ impl Default for Condition {
     }
 }
 
-/// By component ID and index in [`SIGNALS`], the share of the collector's load that passes through.
-type Shares = BTreeMap<(String, usize), f64>;
-
-/// The components of a config's pipelines. The receivers share the load equally.
-#[derive(Debug, Default)]
-pub struct Pipelines {
-    receivers: Shares,
-    processors: Shares,
-    exporters: Shares,
-    counters: Counters,
-    counts_bytes: bool,
-}
-
-impl Pipelines {
-    /// Of a collector config.
-    pub fn of(config: &Value) -> Pipelines {
-        let pipelines = config["service"]["pipelines"]
-            .as_object()
-            .into_iter()
-            .flatten();
-        let pipelines = pipelines.filter(|(_, it)| !counters::is_branch(it));
-        let pipelines = pipelines.filter_map(|(name, pipeline)| {
-            let signal = name.split('/').next()?;
-            Some((
-                SIGNALS.iter().position(|(known, _)| *known == signal)?,
-                pipeline,
-            ))
-        });
-        let keys = |(signal, pipeline): (usize, &Value), kind: &str| -> Vec<(String, usize)> {
-            let ids = pipeline[kind].as_array().into_iter().flatten();
-            ids.filter_map(|id| Some((id.as_str()?.to_owned(), signal)))
-                .filter(|(id, _)| !is_tenants_connector(config, id))
-                .collect()
-        };
-        let receivers = pipelines
-            .clone()
-            .flat_map(|pipeline| keys(pipeline, "receivers"));
-        let receivers: BTreeSet<_> = receivers.collect();
-        let share = 1.0 / receivers.len().max(1) as f64;
-        let level = config["service"]["telemetry"]["metrics"]["level"].as_str();
-        let mut all = Pipelines {
-            counts_bytes: level.is_some_and(|it| it.eq_ignore_ascii_case("detailed")),
-            receivers: receivers.into_iter().map(|key| (key, share)).collect(),
-            ..Pipelines::default()
-        };
-        for pipeline in pipelines {
-            let flow = share
-                * (keys(pipeline, "receivers").len() as f64 + routed_share(config, pipeline.1));
-            for key in keys(pipeline, "processors") {
-                *all.processors.entry(key).or_default() += flow;
-            }
-            let exporters = keys(pipeline, "exporters").into_iter();
-            for key in exporters.filter(|(id, _)| !proto::counting::is_component(id)) {
-                *all.exporters.entry(key).or_default() += flow;
-            }
-            all.counters.connect(config, pipeline.1, pipeline.0, flow);
-        }
-        all
-    }
-
-    /// Three pipelines of otlp, redaction, batch and otlphttp.
-    pub fn typical() -> Pipelines {
-        Pipelines::of_typical(
-            serde_json::json!({
-                "receivers": ["otlp"], "processors": ["redaction", "batch"], "exporters": ["otlphttp"],
-            }),
-            &Value::Null,
-        )
-    }
-
-    /// As [`Pipelines::typical`], under an overlay that masks and counts sensitive data.
-    pub fn typical_counted() -> Pipelines {
-        let entry = proto::counting::entry(1);
-        let own = |kind: &str| entry.replacen("forward", kind, 1);
-        let counted = serde_json::json!({
-            "receivers": ["otlp"], "processors": ["redaction", "transform/personal-data", "batch"],
-            "exporters": ["otlphttp", entry],
-        });
-        let branch = serde_json::json!({
-            "receivers": [entry], "processors": [own("transform"), own("filter") + ".personal-data"],
-        });
-        Pipelines::of_typical(counted, &branch)
-    }
-
-    fn of_typical(pipeline: Value, branch: &Value) -> Pipelines {
-        let pipelines = serde_json::json!({
-            "traces": pipeline, "metrics": pipeline, "logs": pipeline, "logs/branch": branch,
-        });
-        Pipelines::of(&serde_json::json!({ "service": { "pipelines": pipelines } }))
-    }
-}
-
-fn is_tenants_connector(config: &Value, id: &str) -> bool {
-    id.contains("/muster.tenant") && config["connectors"].get(id).is_some()
-}
-
-/// The part of one receiver's load that a tenant's pipeline gets. All that read one connector share it equally.
-fn routed_share(config: &Value, pipeline: &Value) -> f64 {
-    let inputs = |it: &Value| it["receivers"].as_array().cloned().unwrap_or_default();
-    let all = config["service"]["pipelines"]
-        .as_object()
-        .into_iter()
-        .flatten();
-    let readers = |id: &Value| {
-        all.clone()
-            .filter(|(_, it)| inputs(it).contains(id))
-            .count()
-    };
-
-    let routed = inputs(pipeline).into_iter();
-    let routed = routed.filter(|id| is_tenants_connector(config, id.as_str().unwrap_or_default()));
-    routed.map(|id| 1.0 / readers(&id) as f64).sum()
-}
-
 /// Counters, for the whole collector.
 #[derive(Clone, Copy, Debug, Default)]
 struct Totals {
@@ -196,7 +72,8 @@ struct Totals {
 /// One collector process's metrics.
 #[derive(Debug)]
 pub struct Meter {
-    resource: Resource,
+    /// Encoded.
+    resource: Box<[u8]>,
     pipelines: Arc<Pipelines>,
     seed: u64,
     /// Items per second.
@@ -230,11 +107,12 @@ impl Meter {
             1.0
         };
         let receivers = pipelines.receivers.len() as f64;
+        let resource = Resource {
+            attributes: attributes.collect(),
+            ..Resource::default()
+        };
         Meter {
-            resource: Resource {
-                attributes: attributes.collect(),
-                ..Resource::default()
-            },
+            resource: resource.encode_to_vec().into(),
             pipelines,
             seed: identity.seed,
             usual_load: 20.0 * 10f64.powf(exponent) * fan_in,
@@ -249,7 +127,8 @@ impl Meter {
         }
     }
 
-    pub fn resource(&self) -> &Resource {
+    /// Its encoded `Resource`.
+    pub fn resource(&self) -> &[u8] {
         &self.resource
     }
 
@@ -264,26 +143,18 @@ impl Meter {
             (self.start, self.totals) = (self.time, Totals::default());
         }
         self.advance(now, condition);
-        let scopes = [
-            ("service", self.process()),
-            ("receiver/receiverhelper", self.receivers()),
-            ("processor/processorhelper", self.processors()),
-            ("exporter/exporterhelper", self.exporters()),
-        ];
-        let scope_metrics = scopes.map(|(name, metrics)| otlp::ScopeMetrics {
-            scope: Some(InstrumentationScope {
-                name: format!("go.opentelemetry.io/collector/{name}"),
-                ..Default::default()
-            }),
-            metrics,
-            ..Default::default()
-        });
-        let resource_metrics = vec![otlp::ResourceMetrics {
-            resource: Some(self.resource.clone()),
-            scope_metrics: scope_metrics.into(),
-            ..Default::default()
-        }];
-        otlp::MetricsData { resource_metrics }.encode_to_vec()
+
+        let times = Times {
+            start: self.start,
+            end: self.time,
+            delta: self.delta,
+        };
+        encode::request(&self.resource, times, |request| {
+            request.scope("service", |it| self.process(it));
+            request.scope("receiver/receiverhelper", |it| self.receivers(it));
+            request.scope("processor/processorhelper", |it| self.processors(it));
+            request.scope("exporter/exporterhelper", |it| self.exporters(it));
+        })
     }
 
     fn advance(&mut self, now: Duration, condition: Condition) {
@@ -328,82 +199,68 @@ impl Meter {
         }
     }
 
-    fn process(&self) -> Vec<Metric> {
-        let int = |value: f64| vec![self.point(value, &[])];
-        let double = |value| {
-            vec![Point {
-                value: Some(Number::AsDouble(value)),
-                ..self.point(0.0, &[])
-            }]
-        };
-        let totals = &self.totals;
-        vec![
-            self.sum("process_uptime", "s", double(totals.seconds)),
-            self.sum("process_cpu_seconds", "s", double(totals.cpu_seconds)),
-            gauge("process_memory_rss", "By", int(self.rss_bytes)),
-            gauge(
-                "process_runtime_heap_alloc_bytes",
+    fn process(&self, scope: &mut Scope<'_>) {
+        use Kind::{Gauge, Sum};
+        use Number::{Double, Int};
+
+        let (totals, rss) = (&self.totals, self.rss_bytes);
+        for (kind, name, unit, value) in [
+            (Sum, "uptime", "s", Double(totals.seconds)),
+            (Sum, "cpu_seconds", "s", Double(totals.cpu_seconds)),
+            (Gauge, "memory_rss", "By", Int(rss)),
+            (Gauge, "runtime_heap_alloc_bytes", "By", Int(rss * 0.3)),
+            (
+                Gauge,
+                "runtime_total_sys_memory_bytes",
                 "By",
-                int(self.rss_bytes * 0.3),
+                Int(rss * 0.5),
             ),
-            gauge(
-                "process_runtime_total_sys_memory_bytes",
+            (
+                Sum,
+                "runtime_total_alloc_bytes",
                 "By",
-                int(self.rss_bytes * 0.5),
+                Int(totals.accepted * 4000.0),
             ),
-            self.sum(
-                "process_runtime_total_alloc_bytes",
-                "By",
-                int(totals.accepted * 4000.0),
-            ),
-        ]
+        ] {
+            scope.metric(kind, &["process", name], unit, |it| it.point(value, &[]));
+        }
     }
 
-    fn receivers(&self) -> Vec<Metric> {
-        let counters = [
+    fn receivers(&self, scope: &mut Scope<'_>) {
+        let (shares, others) = (&self.pipelines.receivers, [("transport", "http")]);
+        for (verb, total) in [
             ("accepted", self.totals.accepted),
             ("refused", 0.0),
             ("failed", 0.0),
-        ];
-        let others = [("transport", "http")];
-        let of = |(verb, total)| {
-            self.per_signal(
-                ("receiver", verb),
-                &self.pipelines.receivers,
-                total,
-                &others,
-            )
-        };
-        counters.into_iter().flat_map(of).collect()
+        ] {
+            per_signal(scope, ("receiver", verb), shares, total, &others);
+        }
     }
 
-    fn processors(&self) -> Vec<Metric> {
-        let counters = [
-            ("processor_incoming_items", self.totals.accepted, 0),
-            ("processor_outgoing_items", self.totals.processed, 1),
-        ];
-        let counting = self
-            .pipelines
-            .counters
-            .totals(self.totals.processed, self.totals.sensitive);
-        let metric = |(name, total, side): (&str, f64, usize)| {
+    fn processors(&self, scope: &mut Scope<'_>) {
+        let (totals, pipelines) = (&self.totals, &self.pipelines);
+        let counting = (pipelines.counters).totals(totals.processed, totals.sensitive);
+
+        for (name, total, side) in [
+            ("incoming_items", totals.accepted, 0),
+            ("outgoing_items", totals.processed, 1),
+        ] {
             // The batch processor reports no item counts.
-            let shares = self.pipelines.processors.iter();
+            let shares = pipelines.processors.iter();
             let shares = shares.filter(|((id, _), _)| id.split('/').next() != Some("batch"));
             let items = shares.map(|((id, signal), share)| ((id.as_str(), *signal), total * share));
             let items = items.chain(counting.iter().map(|(key, totals)| (*key, totals[side])));
-            let points = items.map(|((id, signal), items)| {
-                self.point(
-                    items,
-                    &[("processor", id), ("otel.signal", SIGNALS[signal].0)],
-                )
+
+            scope.metric(Kind::Sum, &["processor", name], "{item}", |metric| {
+                for ((id, signal), items) in items {
+                    let attributes = [("processor", id), ("otel.signal", SIGNALS[signal].0)];
+                    metric.point(Number::Int(items), &attributes);
+                }
             });
-            self.sum(name, "{item}", points.collect())
-        };
-        counters.map(metric).into()
+        }
     }
 
-    fn exporters(&self) -> Vec<Metric> {
+    fn exporters(&self, scope: &mut Scope<'_>) {
         let (totals, shares) = (&self.totals, &self.pipelines.exporters);
         let counters = [
             ("sent", totals.sent),
@@ -416,122 +273,72 @@ impl Meter {
             ("url.path", "/v1/otlp"),
         ];
         // These counters are absent until they are above zero.
-        let counters = counters.into_iter().filter(|(_, total)| *total > 0.0);
-        let counters = counters
-            .flat_map(|(verb, total)| self.per_signal(("exporter", verb), shares, total, &others));
+        for (verb, total) in counters.into_iter().filter(|(_, total)| *total > 0.0) {
+            per_signal(scope, ("exporter", verb), shares, total, &others);
+        }
+
         let gauges = [
-            (
-                "exporter_queue_size",
-                (self.queue_fill * QUEUE_BATCHES).round(),
-            ),
-            ("exporter_queue_capacity", QUEUE_BATCHES),
-            ("exporter_in_flight_requests", 0.0),
+            ("queue_size", (self.queue_fill * QUEUE_BATCHES).round()),
+            ("queue_capacity", QUEUE_BATCHES),
+            ("in_flight_requests", 0.0),
         ];
-        let gauges = gauges.map(|(name, value)| {
-            let points = shares.keys().map(|(id, signal)| {
-                self.point(
-                    value,
-                    &[("exporter", id), ("data_type", SIGNALS[*signal].0)],
-                )
+        for (name, value) in gauges.into_iter().filter(|_| !self.has_stopped) {
+            scope.metric(Kind::Gauge, &["exporter", name], "{batch}", |metric| {
+                for (id, signal) in shares.keys() {
+                    let attributes = [("exporter", id.as_str()), ("data_type", SIGNALS[*signal].0)];
+                    metric.point(Number::Int(value), &attributes);
+                }
             });
-            gauge(name, "{batch}", points.collect())
-        });
-        let gauges = gauges.into_iter().filter(|_| !self.has_stopped);
-        let bytes = self.pipelines.counts_bytes.then(|| self.bytes());
-        counters.chain(gauges).chain(bytes).collect()
+        }
+
+        if self.pipelines.counts_bytes {
+            self.bytes(scope);
+        }
     }
 
     /// As in a real collector, an exporter has one total for all its signals.
-    fn bytes(&self) -> Metric {
+    fn bytes(&self, scope: &mut Scope<'_>) {
         let mut totals = BTreeMap::<&str, f64>::new();
         for ((id, signal), share) in &self.pipelines.exporters {
             *totals.entry(id).or_default() +=
                 (self.totals.processed * share).floor() * ITEM_BYTES[*signal];
         }
-        let point = |(id, bytes): (&str, f64)| {
-            let point = self.point(0.0, &[("exporter", id)]);
-            otlp::HistogramDataPoint {
-                attributes: point.attributes,
-                start_time_unix_nano: point.start_time_unix_nano,
-                time_unix_nano: point.time_unix_nano,
-                count: self.totals.seconds.ceil() as u64,
-                sum: Some(bytes),
-                ..Default::default()
+
+        let (name, count) = (
+            ["exporter", "enqueue_size_bytes"],
+            self.totals.seconds.ceil() as u64,
+        );
+        scope.metric(Kind::Histogram, &name, "By", |metric| {
+            for (id, sum) in totals {
+                metric.point(Number::Histogram { count, sum }, &[("exporter", id)]);
             }
-        };
-        let histogram = otlp::Histogram {
-            data_points: totals.into_iter().map(point).collect(),
-            aggregation_temporality: self.temporality().into(),
-        };
-        metric(
-            "exporter_enqueue_size_bytes",
-            "By",
-            Data::Histogram(histogram),
-        )
-    }
-
-    fn temporality(&self) -> AggregationTemporality {
-        match self.delta {
-            true => AggregationTemporality::Delta,
-            false => AggregationTemporality::Cumulative,
-        }
-    }
-
-    /// One counter for each signal in use, such as `receiver_accepted_spans`.
-    fn per_signal(
-        &self,
-        (kind, verb): (&str, &str),
-        shares: &Shares,
-        total: f64,
-        others: &[(&str, &str)],
-    ) -> Vec<Metric> {
-        let metric = |(signal, (_, items)): (usize, (&str, &str))| {
-            let shares = shares.iter().filter(|((_, own), _)| *own == signal);
-            let points = shares.map(|((id, _), share)| {
-                self.point(total * share, &[&[(kind, id.as_str())], others].concat())
-            });
-            let points: Vec<Point> = points.collect();
-            (!points.is_empty())
-                .then(|| self.sum(&format!("{kind}_{verb}_{items}"), "{item}", points))
-        };
-        SIGNALS.into_iter().enumerate().filter_map(metric).collect()
-    }
-
-    fn point(&self, value: f64, attributes: &[(&str, &str)]) -> Point {
-        Point {
-            start_time_unix_nano: self.start.as_nanos() as u64,
-            time_unix_nano: self.time.as_nanos() as u64,
-            value: Some(Number::AsInt(value as i64)),
-            attributes: super::logs::pairs(attributes),
-            ..Point::default()
-        }
-    }
-
-    fn sum(&self, name: &str, unit: &str, data_points: Vec<Point>) -> Metric {
-        let sum = otlp::Sum {
-            data_points,
-            aggregation_temporality: self.temporality().into(),
-            is_monotonic: true,
-        };
-        metric(name, unit, Data::Sum(sum))
+        });
     }
 }
 
-fn gauge(name: &str, unit: &str, data_points: Vec<Point>) -> Metric {
-    metric(name, unit, Data::Gauge(otlp::Gauge { data_points }))
-}
+/// One counter for each signal in use, such as `receiver_accepted_spans`.
+fn per_signal(
+    scope: &mut Scope<'_>,
+    (kind, verb): (&str, &str),
+    shares: &Shares,
+    total: f64,
+    others: &[(&str, &str)],
+) {
+    for (signal, (_, items)) in SIGNALS.into_iter().enumerate() {
+        let mut own = shares
+            .iter()
+            .filter(|((_, it), _)| *it == signal)
+            .peekable();
+        if own.peek().is_none() {
+            continue;
+        }
 
-fn metric(name: &str, unit: &str, data: Data) -> Metric {
-    // Descriptions are a large part of a real export, so these are about as long.
-    let words = name.replace('_', " ");
-    Metric {
-        name: format!("otelcol_{name}"),
-        description: format!(
-            "Simulated {words}, as this collector process has measured them up to the time of the export. [Alpha]"
-        ),
-        unit: unit.to_owned(),
-        data: Some(data),
-        ..Metric::default()
+        scope.metric(Kind::Sum, &[kind, verb, items], "{item}", |metric| {
+            for ((id, _), share) in own {
+                let attributes = [&[(kind, id.as_str())], others].concat();
+                metric.point(Number::Int(total * share), &attributes);
+            }
+        });
     }
 }
 
@@ -554,5 +361,24 @@ mod tests {
             .export(start + Duration::from_secs(60), Condition::default())
             .len();
         assert!((6_500..7_500).contains(&bytes), "{bytes}");
+    }
+
+    #[test]
+    fn an_export_has_the_bytes_that_a_generated_encoder_writes() {
+        let identity = Identity::drawn(1, 1, "agent");
+        let start = Duration::from_secs(1_790_000_000);
+        let pipelines = Arc::new(Pipelines {
+            counts_bytes: true,
+            ..Pipelines::typical_counted()
+        });
+
+        for delta in [false, true] {
+            let meter = Meter::new(&identity, identity.uid, pipelines.clone(), start);
+            let now = start + Duration::from_secs(60);
+            let export = meter.with_delta(delta).export(now, Condition::default());
+
+            let decoded = opentelemetry_proto::tonic::metrics::v1::MetricsData::decode(&*export);
+            assert_eq!(decoded.unwrap().encode_to_vec(), export);
+        }
     }
 }

@@ -8,7 +8,7 @@ use proto::opamp::ServerToAgent;
 use proto::uid::Uid;
 use std::io::Read;
 
-use super::pooled::{self, Response};
+use super::http1::{Body, Connection, Response};
 use super::{ANSWER_BYTES_MAX, BoxError, Route, Sender, retry_after};
 use crate::agent::Event;
 use crate::driver::{Driver, Io};
@@ -100,9 +100,11 @@ impl Link {
         let mut connection = match idle.take_if(|connection| connection.is_usable()) {
             Some(connection) => connection,
             // Boxed, or every request would allocate room for a handshake.
-            None => Box::pin(pooled::Connection::dial(route)).await?,
+            None => Box::pin(Connection::dial(route.endpoint(), &route.tls)).await?,
         };
-        let response = connection.post(&route.headers, uid, &bytes).await?;
+        let response = connection
+            .post(&route.headers, Some(uid), Body::Whole(&bytes))
+            .await?;
         pool.put_back(connection);
         event_of(response)
     }

@@ -7,7 +7,7 @@ use std::num::NonZeroU16;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-type Connection = Box<super::pooled::Connection>;
+type Connection = Box<super::http1::Connection>;
 
 /// To one server.
 #[derive(Debug)]

@@ -1,24 +1,22 @@
 //! WebSocket: a standing connection; each message is a binary frame of a zero byte and the encoded message.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{SinkExt, StreamExt};
 use prost::Message as _;
 use proto::opamp::ServerToAgent;
-use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
-use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::{ANSWER_BYTES_MAX, Route, Stream, retry_after};
+use super::socket::{Received, Socket};
+use super::{Route, retry_after};
 use crate::agent::Event;
 use crate::driver::{Driver, Io};
 
 /// What the closing handshake may take.
 const CLOSE: std::time::Duration = std::time::Duration::from_secs(1);
-
-type Socket = WebSocketStream<Box<dyn Stream>>;
 
 /// What a dial gives: a socket, or why there is none.
 type Dial = BoxFuture<'static, Result<Box<Socket>, Event>>;
@@ -27,6 +25,12 @@ enum Link {
     Down,
     Dialing(Dial),
     Up(Box<Socket>),
+}
+
+enum Next {
+    Event(Event),
+    /// What the protocol requires in response to a control frame.
+    Answer(Frame),
 }
 
 /// Runs the agent until it is stopped or switched off.
@@ -56,13 +60,23 @@ pub(crate) async fn run(mut driver: Box<Driver>, mut route: Route) {
             event = Event::NetworkError;
             continue;
         }
-        let reading = !driver.suspended;
-        event = tokio::select! {
-            next = driver.next() => match next {
-                Some(event) => event,
-                None => return,
-            },
-            event = link.next(), if reading => event,
+        event = loop {
+            let reading = !driver.suspended;
+            let answer = tokio::select! {
+                next = driver.next() => match next {
+                    Some(event) => break event,
+                    None => return,
+                },
+                next = link.next(), if reading => match next {
+                    Next::Event(event) => break event,
+                    Next::Answer(frame) => frame,
+                },
+            };
+            // It is written out here, because a timer must not cancel half of a frame.
+            let is_closing = answer.header().opcode == OpCode::Control(Control::Close);
+            if link.write(answer).await.is_err() || is_closing {
+                break Event::NetworkError;
+            }
         };
         if matches!(
             event,
@@ -77,22 +91,22 @@ pub(crate) async fn run(mut driver: Box<Driver>, mut route: Route) {
 // === impl Link ===
 
 impl Link {
-    async fn send(&mut self, bytes: &Bytes) -> Result<(), Box<tungstenite::Error>> {
-        let Link::Up(socket) = self else {
-            return Ok(());
-        };
-        let mut frame = BytesMut::with_capacity(bytes.len() + 1);
-        frame.put_u8(0);
-        frame.put_slice(bytes);
-        socket
-            .send(Message::Binary(frame.freeze()))
+    async fn send(&mut self, message: &[u8]) -> std::io::Result<()> {
+        let payload = [&[0], message].concat();
+        self.write(Frame::message(payload, OpCode::Data(Data::Binary), true))
             .await
-            .map_err(Box::new)
+    }
+
+    async fn write(&mut self, frame: Frame) -> std::io::Result<()> {
+        match self {
+            Link::Up(socket) => socket.send(frame).await,
+            Link::Down | Link::Dialing(_) => Ok(()),
+        }
     }
 
     /// What the connection brings next. Cancel safe; never ends while there is no connection.
-    async fn next(&mut self) -> Event {
-        match self {
+    async fn next(&mut self) -> Next {
+        let event = match self {
             Link::Down => std::future::pending().await,
             Link::Dialing(dial) => match dial.await {
                 Ok(socket) => {
@@ -104,38 +118,41 @@ impl Link {
                     event
                 }
             },
-            Link::Up(socket) => loop {
-                match socket.next().await {
-                    Some(Ok(Message::Binary(frame))) => return decoded(&frame),
-                    Some(Ok(Message::Text(_))) => return Event::Undecodable,
-                    Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {}
-                    Some(Ok(Message::Close(_)) | Err(_)) | None => return Event::NetworkError,
-                }
+            Link::Up(socket) => match socket.next().await {
+                Ok(Received::Binary(frame)) => decoded(frame),
+                Ok(Received::Text) => Event::Undecodable,
+                Ok(Received::Ping(payload)) => return Next::Answer(Frame::pong(payload)),
+                Ok(Received::Close) => return Next::Answer(goodbye()),
+                Err(_) => Event::NetworkError,
             },
-        }
+        };
+        Next::Event(event)
     }
 
     async fn close(self) {
         if let Link::Up(mut socket) = self {
-            let goodbye = CloseFrame {
-                code: CloseCode::Normal,
-                reason: "".into(),
-            };
             // Until the peer closes, too: a socket that is dropped with answers unread resets the connection, and the
             // peer may never read what was said last.
             let handshake = async {
-                (*socket).close(Some(goodbye)).await?;
-                while socket.next().await.transpose()?.is_some() {}
-                Ok::<(), tungstenite::Error>(())
+                if socket.send(goodbye()).await.is_ok() {
+                    while socket.next().await.is_ok() {}
+                }
             };
             let _ended_or_late = tokio::time::timeout(CLOSE, handshake).await;
         }
     }
 }
 
-fn decoded(frame: &[u8]) -> Event {
-    match frame.split_first() {
-        Some((0, message)) => match ServerToAgent::decode(message) {
+fn goodbye() -> Frame {
+    Frame::close(Some(CloseFrame {
+        code: CloseCode::Normal,
+        reason: "".into(),
+    }))
+}
+
+fn decoded(frame: Bytes) -> Event {
+    match frame.first() {
+        Some(0) => match ServerToAgent::decode(frame.slice(1..)) {
             Ok(reply) => Event::Reply(Box::new(reply)),
             Err(_) => Event::Undecodable,
         },
@@ -157,13 +174,10 @@ async fn dial(route: Route) -> Result<Box<Socket>, Event> {
         .dial(&route.tls)
         .await
         .map_err(|_| Event::NetworkError)?;
-    let config = WebSocketConfig::default()
-        .max_message_size(Some(ANSWER_BYTES_MAX))
-        .max_frame_size(Some(ANSWER_BYTES_MAX))
-        .read_buffer_size(4096)
-        .write_buffer_size(0);
+    let config = WebSocketConfig::default().read_buffer_size(0);
     match tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await {
-        Ok((socket, _)) => Ok(Box::new(socket)),
+        // A server says nothing before the agent's first message, so no frame is left behind.
+        Ok((socket, _)) => Ok(Box::new(Socket::new(socket.into_inner()))),
         Err(tungstenite::Error::Http(response)) => {
             let (status, retry_after) =
                 (response.status().as_u16(), retry_after(response.headers()));

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use muster_loadtest::agent::Options;
 use muster_loadtest::bench::{self, bare::BareServer};
+use muster_loadtest::collector::config_map;
 use muster_loadtest::fleet::{Error, Fleet, FleetConfig, Transport};
 use muster_loadtest::transport::{self, Endpoint};
 use muster_loadtest::{Behaviour, Script};
@@ -329,17 +330,28 @@ async fn paced_polls_reach_only_the_agents_whose_turn_has_come() {
 }
 
 #[tokio::test]
-async fn the_bare_server_offers_its_config_to_each_agent_once() {
+async fn the_bare_server_offers_its_config_to_each_agent_once_and_takes_their_exports() {
     let bare = BareServer::bind("127.0.0.1:0".parse().unwrap())
         .await
         .unwrap();
     let (url, responses) = (format!("http://{}", bare.address), bare.responses.clone());
     tokio::spawn(bare.run());
-    let fleet = Fleet::start(FleetConfig::fast(url, 10)).unwrap();
+    let fleet = Fleet::start(FleetConfig {
+        transport: Transport::Mixed,
+        ..FleetConfig::fast(url, 10)
+    })
+    .unwrap();
     fleet.connected(SOON).await.unwrap();
     assert_eq!(fleet.offers().len(), 0);
-    responses.offer(GOOD).unwrap();
-    let hash = blake3::hash(GOOD.as_bytes());
-    fleet.converged(hash.as_bytes(), SOON).await.unwrap();
+
+    let reader =
+        "{interval: 100, exporter: {otlp: {endpoint: '${env:MUSTER}', compression: gzip}}}";
+    let config =
+        format!("service: {{telemetry: {{metrics: {{readers: [{{periodic: {reader}}}]}}}}}}");
+    let hash = responses.offer(config_map(&config)).unwrap();
+    fleet.converged(&hash, SOON).await.unwrap();
     assert_eq!(fleet.offers().len(), 10);
+
+    let has_exports = |_: &Fleet, _: &_| responses.exports() >= 30;
+    fleet.until("30 exports", SOON, has_exports).await.unwrap();
 }

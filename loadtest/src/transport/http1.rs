@@ -1,7 +1,8 @@
-//! One connection of a pool. It reads and writes HTTP/1.1 on the calling agent's task, because hyper's client, with its
-//! extra task and header maps, makes a poll cost the load generator more CPU than the server.
+//! An HTTP/1.1 connection for a pool or for exports. It reads and writes on the calling agent's task, because hyper's
+//! client, with its extra task and header maps, makes a request cost the load generator more CPU than the server.
 
 use std::io::{Error, ErrorKind, Result, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -10,26 +11,33 @@ use httparse::Status;
 use proto::uid::Uid;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{ANSWER_BYTES_MAX, Route, Stream};
+use super::{ANSWER_BYTES_MAX, Endpoint, Stream};
 
 const HEADERS_MAX: usize = 64;
+/// Room for a typical request line with its headers.
+const HEAD_BYTES: usize = 512;
 const READ_BYTES: usize = 2048;
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     stream: Box<dyn Stream>,
     /// The request line and the headers that never change.
     head: String,
-    request: Vec<u8>,
     received: BytesMut,
     keep_alive: bool,
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Response {
+pub(crate) struct Response {
     pub status: u16,
     pub retry_after: Option<Duration>,
     pub gzip: bool,
     pub body: Bytes,
+}
+
+pub(crate) enum Body<'a> {
+    Whole(&'a [u8]),
+    /// Sent as one chunk, which must not be empty.
+    Chunked(&'a [u8]),
 }
 
 enum Framing {
@@ -45,24 +53,19 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    pub async fn dial(route: &Route) -> Result<Box<Self>> {
-        let endpoint = route.endpoint();
+    pub async fn dial(endpoint: &Endpoint, tls: &Arc<rustls::ClientConfig>) -> Result<Box<Self>> {
         let head = format!(
             "POST {} HTTP/1.1\r\nhost: {}\r\ncontent-type: application/x-protobuf\r\naccept-encoding: gzip\r\n",
             endpoint.path,
             endpoint.authority()
         );
-        Ok(Box::new(Connection::new(
-            endpoint.dial(&route.tls).await?,
-            head,
-        )))
+        Ok(Box::new(Connection::new(endpoint.dial(tls).await?, head)))
     }
 
     fn new(stream: Box<dyn Stream>, head: String) -> Self {
         Connection {
             stream,
             head,
-            request: Vec::new(),
             received: BytesMut::new(),
             keep_alive: true,
         }
@@ -75,31 +78,18 @@ impl Connection {
         self.keep_alive && self.received.is_empty() && read.now_or_never().is_none()
     }
 
-    /// After an error the connection must be dropped.
+    /// An OpAMP message comes with its agent's `uid`. After an error the connection must be dropped.
     pub async fn post(
         &mut self,
         headers: &[(String, String)],
-        uid: Uid,
-        body: &[u8],
+        uid: Option<Uid>,
+        body: Body<'_>,
     ) -> Result<Response> {
-        self.request.clear();
-        self.request.extend_from_slice(self.head.as_bytes());
-        for (name, value) in headers {
-            if value.bytes().any(|byte| byte.is_ascii_control()) {
-                return Err(invalid("a header contains a control character"));
-            }
-            for part in [name.as_str(), ": ", value.as_str(), "\r\n"] {
-                self.request.extend_from_slice(part.as_bytes());
-            }
-        }
-        write!(
-            &mut self.request,
-            "opamp-instance-uid: {uid}\r\ncontent-length: {}\r\n\r\n",
-            body.len()
-        )?;
-        self.request.extend_from_slice(body);
-        self.stream.write_all(&self.request).await?;
+        let request = self.request(headers, uid, body)?;
+        self.stream.write_all(&request).await?;
         self.stream.flush().await?;
+        drop(request);
+
         let (mut response, framing) = loop {
             match self.parse_head()? {
                 Some(head) => break head,
@@ -116,6 +106,50 @@ impl Connection {
             }
         };
         Ok(response)
+    }
+
+    fn request(
+        &self,
+        headers: &[(String, String)],
+        uid: Option<Uid>,
+        body: Body<'_>,
+    ) -> Result<Vec<u8>> {
+        let (Body::Whole(bytes) | Body::Chunked(bytes)) = body;
+        let mut request = Vec::with_capacity(HEAD_BYTES + bytes.len());
+
+        request.extend_from_slice(self.head.as_bytes());
+        for (name, value) in headers {
+            if name
+                .bytes()
+                .chain(value.bytes())
+                .any(|byte| byte.is_ascii_control())
+            {
+                return Err(invalid("a header contains a control character"));
+            }
+            for part in [name.as_str(), ": ", value.as_str(), "\r\n"] {
+                request.extend_from_slice(part.as_bytes());
+            }
+        }
+        if let Some(uid) = uid {
+            write!(request, "opamp-instance-uid: {uid}\r\n")?;
+        }
+
+        match body {
+            Body::Whole(_) => {
+                write!(request, "content-length: {}\r\n\r\n", bytes.len())?;
+                request.extend_from_slice(bytes);
+            }
+            Body::Chunked(_) => {
+                write!(
+                    request,
+                    "transfer-encoding: chunked\r\n\r\n{:x}\r\n",
+                    bytes.len()
+                )?;
+                request.extend_from_slice(bytes);
+                request.extend_from_slice(b"\r\n0\r\n\r\n");
+            }
+        }
+        Ok(request)
     }
 
     fn parse_head(&mut self) -> Result<Option<(Response, Framing)>> {
@@ -207,7 +241,6 @@ fn invalid(what: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Identity;
 
     /// Sends `response` a byte at a time. Returns what was read, and whether the connection is still usable.
     async fn receive(response: &str, then_close: bool) -> (Result<Response>, bool) {
@@ -220,10 +253,7 @@ mod tests {
             server.write_all(response.as_bytes()).await.unwrap();
             (!then_close).then_some(server)
         };
-        let (read, _open) = tokio::join!(
-            connection.post(&[], Identity::drawn(1, 1, "").uid, b"poll"),
-            serving
-        );
+        let (read, _open) = tokio::join!(connection.post(&[], None, Body::Whole(b"poll")), serving);
         (read, connection.is_usable())
     }
 
