@@ -71,6 +71,8 @@ pub enum StartError {
         #[source]
         source: io::Error,
     },
+    #[error("cannot start the threads for collectors' exports")]
+    Threads(#[source] io::Error),
     /// Certificate or key cannot be used.
     #[error("cannot use the certificate {certificate} with the key {key}: {reason}")]
     Certificate {

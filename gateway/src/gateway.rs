@@ -11,11 +11,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use crate::batching::Batching;
 use crate::budget::Budget;
 use crate::config::{Config, StartError};
 use crate::guard::Guard;
 use crate::link::{Access, Link};
-use crate::listen::{Shared, Socket};
+use crate::listen::{Runtimes, Shared, Socket};
 use crate::metrics::Metrics;
 use crate::opamp::{Edge, Ready, http};
 use crate::otlp::{self, Forward, Ingest};
@@ -39,6 +40,7 @@ pub struct Bound<L, A> {
     socket: Socket,
     shared: Shared,
     edge: Arc<Edge<L, A>>,
+    batching: Batching,
 }
 
 // === impl Gateway ===
@@ -88,12 +90,17 @@ impl Gateway {
                 "serving agents without {missing}"
             );
         }
+        let batching = Batching::start().map_err(StartError::Threads)?;
         let mut shared = Shared::new(limits, metrics);
-        shared.parks_idle = true;
+        shared.runtimes = Some(Runtimes {
+            prompt: tokio::runtime::Handle::current(),
+            batching: batching.handle.clone(),
+        });
         Ok(Bound {
             socket,
             shared,
             edge: Arc::new(edge),
+            batching,
         })
     }
 }
@@ -128,6 +135,7 @@ impl<L: Link, A: Access> Bound<L, A> {
             socket,
             shared,
             edge,
+            batching,
         } = self;
         let stop = shared.kill.clone();
         // Without a limit, since each session is handed on once and is forgotten here: there are no more than sessions.
@@ -140,7 +148,10 @@ impl<L: Link, A: Access> Bound<L, A> {
         supervise::spawn("revocations", &stop, async move {
             watched.revocations.run(&watched.access).await
         });
-        supervise::spawn("samples", &stop, otlp::flush(edge.clone()));
+        {
+            let _entered = batching.handle.enter();
+            supervise::spawn("samples", &stop, otlp::flush(edge.clone()));
+        }
         supervise::spawn("sessions", &stop, sweep(edge.clone()));
         let handle = {
             let edge = edge.clone();

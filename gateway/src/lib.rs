@@ -33,6 +33,7 @@ pub mod local_user;
 pub mod metrics;
 pub mod request;
 
+mod batching;
 mod budget;
 mod forwarded;
 mod gateway;

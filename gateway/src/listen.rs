@@ -12,7 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use hyper::body::{Body, Incoming};
+use parking_lot::Mutex;
+use proto::uid::Uid;
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -59,11 +62,19 @@ pub struct Shared {
     pub shut: CancellationToken,
     /// Stop now.
     pub kill: CancellationToken,
-    /// Whether idle HTTP/1 connections release their buffers. It requires handlers that stream no body.
-    pub parks_idle: bool,
+    /// With these, idle HTTP/1 connections release their buffers. That requires handlers that stream no body.
+    pub runtimes: Option<Runtimes>,
     /// The listener's address, if that is on loopback.
     loopback: Option<SocketAddr>,
     proxies: TrustedProxies,
+}
+
+/// Where a parked connection is served next.
+#[derive(Clone)]
+pub struct Runtimes {
+    pub prompt: Handle,
+    /// For those that carry only one collector's exports. See [`crate::batching`].
+    pub batching: Handle,
 }
 
 /// One connection.
@@ -78,6 +89,8 @@ pub struct Connection {
     websocket: AtomicBool,
     /// It carries the metrics of a collector that exports often.
     frequent: AtomicBool,
+    /// The collector whose metrics came last, and whether they also came before that.
+    exporter: Mutex<Option<(Uid, bool)>>,
     shared: Arc<Shared>,
     _place: OwnedSemaphorePermit,
     kept: OnceLock<OwnedSemaphorePermit>,
@@ -183,7 +196,7 @@ impl Shared {
             drain: CancellationToken::new(),
             shut: CancellationToken::new(),
             kill: CancellationToken::new(),
-            parks_idle: false,
+            runtimes: None,
             loopback: None,
             proxies: TrustedProxies::default(),
         }
@@ -246,6 +259,7 @@ impl Connection {
             late,
             websocket: AtomicBool::new(false),
             frequent: AtomicBool::new(false),
+            exporter: Mutex::default(),
             shared: shared.clone(),
             _place: place,
             kept: OnceLock::new(),
@@ -280,6 +294,17 @@ impl Connection {
 
     pub fn is_frequent(&self) -> bool {
         self.frequent.load(Ordering::Relaxed)
+    }
+
+    /// Notes whose metrics a request has brought. `None` stands for any other request.
+    pub fn set_exporter(&self, uid: Option<Uid>) {
+        let mut last = self.exporter.lock();
+        *last = uid.map(|uid| (uid, last.is_some_and(|it| it.0 == uid)));
+    }
+
+    /// Whether its last two requests were one collector's metrics. A proxy's connection rarely looks like that.
+    fn only_exports(&self) -> bool {
+        self.exporter.lock().is_some_and(|it| it.1)
     }
 
     /// Whether it holds one of these permits, which it takes if one is free and keeps until it closes.
@@ -340,10 +365,6 @@ async fn run<H, F, B>(
 {
     let shared = connection.shared.clone();
     let (limits, kill) = (&shared.limits, &shared.kill);
-    let end = match connection.late {
-        true => &shared.shut,
-        false => &shared.drain,
-    };
     let transport = match tls {
         None => Transport::Left(stream),
         Some(tls) => {
@@ -358,28 +379,67 @@ async fn run<H, F, B>(
             }
         }
     };
-    let watch = connection.watch.clone();
     let watched = Watched::new(
         transport,
-        watch.clone(),
+        connection.watch.clone(),
         limits.header_timeout,
         limits.write_timeout,
     );
+    serve(watched, Handler { connection, handle }).await;
+}
+
+/// Serves a connection until it ends, or belongs on the other runtime.
+async fn serve<H, F, B>(stream: Watched, handler: Handler<H>)
+where
+    H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
+    F: Future<Output = Response<B>> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+{
+    let connection = &handler.connection;
+    let (shared, watch) = (connection.shared.clone(), connection.watch.clone());
+    let end = match connection.late {
+        true => &shared.shut,
+        false => &shared.drain,
+    };
     let ending = pin!(async {
         tokio::select! {
-            () = kill.cancelled() => {}
+            () = shared.kill.cancelled() => {}
             () = end.cancelled() => {}
             () = watch.closing() => {}
-            () = idle(&watch, limits.keep_alive) => {}
+            () = idle(&watch, shared.limits.keep_alive) => {}
         }
     });
-    let ending = pin!(when_woken(ending));
-    let ended = protocols::serve(watched, Handler { connection, handle }, ending).await;
-    if let Err(error) = ended {
-        if is_header_too_large(error.as_ref()) {
-            shared.metrics.refused.header.inc();
+
+    match protocols::serve(stream, handler, pin!(when_woken(ending))).await {
+        Ok(None) => {}
+        Ok(Some((stream, handler))) => change_runtime(&shared, stream, handler),
+        Err(error) => {
+            if is_header_too_large(error.as_ref()) {
+                shared.metrics.refused.header.inc();
+            }
+            tracing::debug!(error, "connection ended");
         }
-        tracing::debug!(error, "connection ended");
+    }
+}
+
+fn change_runtime<H, F, B>(shared: &Shared, mut stream: Watched, handler: Handler<H>)
+where
+    H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
+    F: Future<Output = Response<B>> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+{
+    let Some(runtimes) = &shared.runtimes else {
+        return;
+    };
+    let _entered = match handler.connection.only_exports() {
+        true => runtimes.batching.enter(),
+        false => runtimes.prompt.enter(),
+    };
+
+    match stream.move_here() {
+        Ok(()) => drop(shared.tasks.spawn(serve(stream, handler))),
+        // It is idle, so its client loses nothing and connects again.
+        Err(error) => tracing::debug!(%error, "connection ended"),
     }
 }
 

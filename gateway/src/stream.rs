@@ -3,6 +3,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -162,6 +163,17 @@ impl Watched {
             began: false,
             ahead: Vec::new(),
         }
+    }
+
+    /// Leaves the runtime that has watched the socket so far, for the current one.
+    pub fn move_here(&mut self) -> io::Result<()> {
+        let tcp = match &mut self.inner {
+            Either::Left(tcp) => tcp,
+            Either::Right(tls) => tls.get_mut().0,
+        };
+        *tcp = TcpStream::from_std(tcp.as_fd().try_clone_to_owned()?.into())?;
+        (self.read_timer, self.write_timer) = (None, None);
+        Ok(())
     }
 
     /// Waits for bytes without holding a buffer. Returns false at the end of the stream. Cancel safe.

@@ -4,8 +4,10 @@
 //! the stream back, and gets it again with the next request.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -56,18 +58,20 @@ where
 }
 
 /// Serves until the connection is closed or upgraded. Once `ending` completes, only current requests are finished.
+///
+/// Returns a parked connection if it has begun or ceased to carry only exports.
 pub async fn serve<H, F, B>(
     mut stream: Watched,
     mut handler: Handler<H>,
     mut ending: Pin<&mut impl Future<Output = ()>>,
-) -> Result<(), BoxError>
+) -> Result<Option<(Watched, Handler<H>)>, BoxError>
 where
     H: Fn(Arc<Connection>, Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let shared = handler.connection.shared.clone();
-    let mut is_first = true;
+    let (mut is_first, only_exports) = (true, handler.connection.only_exports());
     loop {
         let has_request = tokio::select! {
             biased;
@@ -76,15 +80,20 @@ where
         };
         if !has_request {
             let _closed = shared.kill.run_until_cancelled(stream.shutdown()).await;
-            return Ok(());
+            return Ok(None);
         }
         // Both futures are boxed, so that their state takes no memory while the connection is parked.
-        if !shared.parks_idle || (is_first && stream.may_be_http2()) {
-            return Box::pin(until_closed(stream, handler, ending)).await;
+        if shared.runtimes.is_none() || (is_first && stream.may_be_http2()) {
+            return Box::pin(until_closed(stream, handler, ending))
+                .await
+                .map(|()| None);
         }
         let Some(parked) = Box::pin(until_idle(stream, handler, ending.as_mut())).await? else {
-            return Ok(());
+            return Ok(None);
         };
+        if parked.1.connection.only_exports() != only_exports {
+            return Ok(Some(parked));
+        }
         (stream, handler) = parked;
         is_first = false;
     }
@@ -136,10 +145,25 @@ where
         .serve_connection(TokioIo::new(stream), handler)
         .with_upgrades();
     let quiet = pin!(quiet(&connection.watch));
+
+    // The next export is seconds away. Freed at once, its buffers are still in the cache for another connection's.
+    let before = connection.watch.quiet_since();
+    let has_exported = poll_fn(|_| {
+        let is_answered = connection
+            .watch
+            .quiet_since()
+            .is_some_and(|it| Some(it) != before);
+        match is_answered && connection.only_exports() {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        }
+    });
+
     let is_idle = tokio::select! {
         biased;
         ended = when_woken(&mut served) => return ended.map(|()| None),
         () = ending => false,
+        () = has_exported => true,
         () = when_woken(quiet) => true,
     };
     if !is_idle {

@@ -39,6 +39,7 @@ pub async fn respond<L: Link, A: Access>(
         // Boxed, so that an idle OpAMP connection does not pay for the size of this future.
         return Box::pin(otlp::respond(&edge, signal, &connection, &mut request)).await;
     }
+    connection.set_exporter(None);
     let mut answer = route(&edge, &connection, &mut request).await;
     // hyper closes an HTTP/1 connection with an unread body, which breaks the client's next request unless it is told.
     let status = answer.status();

@@ -29,6 +29,7 @@ use tokio::time::MissedTickBehavior;
 use tonic::Code;
 
 use self::frequent::RecentExports;
+use crate::batching;
 use crate::budget::{Budget, Share};
 use crate::limits::Limits;
 use crate::link::{Access, Link};
@@ -56,11 +57,9 @@ impl Signal {
     }
 }
 
-/// In `muster serve`, a flush records its samples on a thread that also serves agents, so a large one delays check-ins.
-const FLUSH_EVERY: Duration = Duration::from_millis(25);
 /// Each flush costs a message to every node, so fewer samples than this wait for more, but no longer than that.
 const WORTHWHILE: usize = 64;
-const WAIT_MAX: Duration = Duration::from_millis(150);
+const WAIT_MAX: Duration = Duration::from_millis(125);
 /// Samples that wait for the next flush.
 const QUEUED_MAX: usize = 8192;
 /// Those with logs, which can be ten times as large.
@@ -183,21 +182,14 @@ impl Ingest {
         if !decoded.samples.is_empty() && !self.forward(request) {
             counts.unforwarded.inc();
         }
-        if self.is_frequent(&decoded.samples) {
+        let uid = (decoded.samples.first()).and_then(|it| Uid::from_wire(&it.instance_uid).ok());
+        connection.set_exporter(uid);
+        if uid.is_some_and(|uid| self.recent.lock().is_frequent(uid, Instant::now())) {
             connection.set_frequent();
         }
 
         let fits = self.enqueue(decoded.samples, token);
         Ok(fits.then_some(decoded.unidentified))
-    }
-
-    fn is_frequent(&self, samples: &[Sample]) -> bool {
-        let uid = samples.first().map(|it| Uid::from_wire(&it.instance_uid));
-        let Some(Ok(uid)) = uid else {
-            return false;
-        };
-        let mut recent = self.recent.lock();
-        recent.is_frequent(uid, Instant::now())
     }
 
     /// Returns whether all samples fit.
@@ -229,9 +221,10 @@ impl Ingest {
     }
 }
 
-/// Sends the queued samples to the nodes, for ever.
+/// Sends the queued samples to the nodes, for ever. On the batching runtime, it needs no wake-ups of its own.
 pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
-    let mut ticks = tokio::time::interval(FLUSH_EVERY);
+    // The period is shorter than a tick, so that it is due in each.
+    let mut ticks = tokio::time::interval(batching::TICK / 2);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

@@ -61,3 +61,45 @@ async fn a_slow_body_and_a_slowly_read_response_arrive_whole() {
     }
     assert!(client.read().await.message().remote_config.is_some());
 }
+
+async fn export(client: &mut Http) -> u16 {
+    let request = include_bytes!("../../../tests/fuzz/corpus/otlp/cumulative");
+    let headers = "Content-Type: application/x-protobuf\r\n";
+    client
+        .send("POST", "/v1/metrics", headers, request)
+        .await
+        .status
+}
+
+/// A collector's second export moves its connection to the runtime that batches, and any other request moves it back.
+#[tokio::test]
+async fn a_connection_that_changes_its_runtime_loses_no_request_and_is_drained() {
+    let running = start(&TestLink::content(), Limits::default());
+    let mut client = Http::connect(running.address).await;
+
+    for (agent, pause) in [(1, Duration::ZERO), (2, PAUSE)] {
+        for _ in 0..5 {
+            assert_eq!(export(&mut client).await, 200);
+        }
+        assert_eq!(
+            client
+                .post(&described(agent, 0))
+                .await
+                .message()
+                .error_response,
+            None
+        );
+        tokio::time::sleep(pause).await;
+    }
+
+    for _ in 0..3 {
+        assert_eq!(export(&mut client).await, 200);
+    }
+    running.drain.cancel();
+    assert_eq!(
+        within(client.stream.read_to_end(&mut Vec::new()))
+            .await
+            .unwrap(),
+        0
+    );
+}
