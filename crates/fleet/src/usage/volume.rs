@@ -1,5 +1,7 @@
 //! What one export adds to the stored volume of teams, sources and destinations.
 
+use std::borrow::Cow;
+
 use otelconfig::add::tenant::{NO_TEAM, in_own_terms, team_of};
 
 use super::components::{Key, Kind, Signal};
@@ -28,7 +30,7 @@ pub struct Entry<'a> {
     /// `None` for the team of the agent.
     pub tenant: Option<&'a str>,
     /// Of a receiver or an exporter.
-    pub name: String,
+    pub name: Cow<'a, str>,
     pub signal: Signal,
     /// Per second.
     pub rates: Counts,
@@ -66,7 +68,7 @@ pub fn entries(series: &Series) -> Vec<Entry<'_>> {
     let team = |tenant, signal, rates| Entry {
         by: By::Team,
         tenant,
-        name: String::new(),
+        name: "".into(),
         signal,
         rates,
     };
@@ -102,7 +104,9 @@ fn of_component((key, rates): (&Key, [f32; 3])) -> Option<Entry<'_>> {
     Some(Entry {
         by,
         tenant,
-        name: tenant.map_or_else(|| key.id.clone(), |team| in_own_terms(team, &key.id)),
+        name: tenant.map_or(Cow::from(&key.id), |team| {
+            in_own_terms(team, &key.id).into()
+        }),
         signal: key.signal,
         rates: counts(rates),
     })

@@ -64,17 +64,25 @@ impl Slots {
             row.owner().unwrap_or_default().0,
             Facts::label(row, TEAM_LABEL),
         );
+
+        // Nearly every row exists already, so one key is reused for looking them up.
+        let mut key = (
+            By::Team,
+            [String::new(), family.to_owned(), String::new()],
+            Signal::Logs,
+        );
         for entry in entries {
-            let team = entry.tenant.or(team).unwrap_or_default();
-            let key = (
-                entry.by,
-                [team.to_owned(), family.to_owned(), entry.name.clone()],
-                entry.signal,
-            );
-            if slot.len() < ROWS_MAX || slot.contains_key(&key) {
-                slot.entry(key)
+            (key.0, key.2) = (entry.by, entry.signal);
+            (entry.tenant.or(team).unwrap_or_default()).clone_into(&mut key.1[0]);
+            (*entry.name).clone_into(&mut key.1[2]);
+
+            let seconds = length_ms as f64 / 1000.0;
+            if let Some(counts) = slot.get_mut(&key) {
+                counts.add(entry.rates, seconds);
+            } else if slot.len() < ROWS_MAX {
+                slot.entry(key.clone())
                     .or_default()
-                    .add(entry.rates, length_ms as f64 / 1000.0);
+                    .add(entry.rates, seconds);
             }
         }
     }
