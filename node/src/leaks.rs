@@ -20,7 +20,7 @@ impl Node {
     /// Reads every overlay's counts of the last hour, with their history. Blocks like any read of the partitions.
     pub(crate) fn scan_leaks(&self) -> Arc<LeakScan> {
         let (began, applied) = (Instant::now(), self.control_ledger.applied());
-        let documents = self.control.read().clone();
+        let documents = self.control.shared();
         let request = Request {
             limit: LISTED,
             history: true,

@@ -54,7 +54,7 @@ pub async fn run(node: Arc<Node>, switch: Switch, stop: CancellationToken) {
 
 /// Proposes the next step, if one is possible. True when none is left.
 async fn migrate(node: &Node, switch: Switch) -> Result<bool, ProposeError> {
-    let documents = node.control.read().clone();
+    let documents = node.control.shared();
     if documents.format() < storage::FORMAT {
         if switch == Switch::Never {
             return Ok(true);
@@ -93,7 +93,7 @@ async fn migrate(node: &Node, switch: Switch) -> Result<bool, ProposeError> {
 
 /// True when no unused part is left.
 async fn remove_parts(node: &Node) -> Result<bool, ProposeError> {
-    let documents = node.control.read().clone();
+    let documents = node.control.shared();
     let Ok(Some(removal)) = unblock(move || storage::removal(&documents)).await else {
         return Ok(true);
     };

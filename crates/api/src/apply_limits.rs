@@ -37,7 +37,7 @@ impl Api {
         let _permit = queue.acquire(caller).await;
         heavy::run(|| {
             let request = as_apply(method, message).unwrap_or_default();
-            let documents = self.node.control.read().clone();
+            let documents = self.node.control.shared();
             let mut totals = Totals::default();
             for sent in &request.manifests {
                 let path = if sent.path.is_empty() {

@@ -19,7 +19,7 @@ const LIMIT_MAX: usize = 10_000;
 impl Api {
     /// Blocks while it reads the partitions.
     pub(crate) fn leaks(&self, request: &api::GetLeaksRequest) -> Result<api::Leaks, Status> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let asked = Request {
             selector: selector(&request.selector)?,
             family: request.family.clone(),
@@ -74,7 +74,7 @@ impl Api {
         request: &api::ExportPeriodCertificateRequest,
         actor: &str,
     ) -> Result<Statement, Status> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let asked = Request {
             family: request.family.clone(),
             period_ms: request.period_ms,
@@ -122,7 +122,7 @@ impl Api {
             )));
         }
 
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let overlay = only(
             &documents,
             &request.overlay,

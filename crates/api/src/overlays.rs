@@ -110,7 +110,7 @@ impl Api {
         &self,
         request: &api::MaskConfigRequest,
     ) -> Result<api::MaskConfigResponse, Status> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let heads = documents.overlays.values().map(|doc| &doc.value);
         let current = heads.filter_map(|head| {
             let version = [head.stable, head.target].into_iter().find(|it| *it != 0)?;
@@ -178,7 +178,7 @@ impl OverlayService for Api {
         request: Request<api::ListOverlaysRequest>,
     ) -> Reply<api::ListOverlaysResponse> {
         let own = self.operator(&request, Act::Read)?.0.teams;
-        let documents = &self.node.control.read().clone();
+        let documents = &self.node.control.shared();
         let heads = documents.overlays.values().map(|doc| &doc.value);
         let views =
             heads.map(|it| overlay_view(documents, it, &adoptions(documents, it, own.as_ref())));
@@ -195,7 +195,7 @@ impl OverlayService for Api {
             qualified(&request.get_ref().name),
             request.get_ref().version,
         );
-        let documents = &self.node.control.read().clone();
+        let documents = &self.node.control.shared();
         let head = lookup::head(documents, &name).map_err(status)?;
         let version = lookup::revision(documents, &name, number).map_err(status)?;
         let families = heavy::run(|| adoptions(documents, head, own.as_ref()));
@@ -221,7 +221,7 @@ impl OverlayService for Api {
     ) -> Reply<api::RenderOverlaysResponse> {
         let is_team = self.operator(&request, Act::Read)?.0.teams.is_some();
         let hides_secrets = is_team || Api::hides_secrets(&request);
-        let (request, documents) = (request.get_ref(), self.node.control.read().clone());
+        let (request, documents) = (request.get_ref(), self.node.control.shared());
         let rendered = heavy::scan(|| {
             render::render(request, &to_render(&documents, hides_secrets)).map_err(|error| {
                 let message = error.to_string();

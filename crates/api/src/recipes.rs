@@ -83,7 +83,7 @@ impl Api {
         }
         add_warnings(&mut response, target.left_out);
 
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let (before, base) = match &request.manifest {
             Some(sent) => (sent.clone(), None),
             None => {
@@ -133,7 +133,7 @@ impl Api {
         request: &api::RenderRemovalRequest,
         caller: &Actor,
     ) -> Result<api::RenderRecipeResponse, Status> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let (family, _) = split_owner(&request.family);
         let base = Base::of(&documents, caller, family, request.revision)?;
 

@@ -130,12 +130,12 @@ fn holder(holder: Holder) -> api::SecretHolder {
 
 impl Api {
     fn secret(&self, name: &str, own: Option<&Teams>) -> Reply<api::Secret> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         heavy::run(|| named(&documents, name, own)).map(Response::new)
     }
 
     fn secret_detail(&self, name: &str, own: Option<&Teams>) -> Result<api::SecretDetail, Status> {
-        let documents = &self.node.control.read().clone();
+        let documents = &self.node.control.shared();
         let secret = named(documents, name, own)?;
         let families = documents
             .families
@@ -179,7 +179,7 @@ impl SecretService for Api {
         request: Request<api::ListSecretsRequest>,
     ) -> Reply<api::ListSecretsResponse> {
         let own = self.operator(&request, Act::Read)?.0.teams;
-        let documents = &self.node.control.read().clone();
+        let documents = &self.node.control.shared();
         let secrets = heavy::run(|| {
             let users = users(documents, own.as_ref());
             let heads = documents

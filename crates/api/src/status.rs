@@ -117,7 +117,7 @@ impl Api {
             }
         }
 
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let lacking = documents.families.keys().filter(|name| {
             teams::owns_family(&documents, own, name) && defaults::are_due(&documents, name)
         });

@@ -21,7 +21,7 @@ impl Api {
     /// A stored tenant, or the one that a grant would get. Another team's is not found.
     fn tenant(&self, name: &str, own: Option<&Teams>) -> Result<store::Tenant, Status> {
         let name = name.strip_prefix(PREFIX).unwrap_or(name);
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let stored = documents
             .tenants
             .get(name)
@@ -97,7 +97,7 @@ impl TenantService for Api {
         request: Request<api::ListTenantsRequest>,
     ) -> Reply<api::ListTenantsResponse> {
         let own = self.operator(&request, Act::Read)?.0.teams;
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         Ok(Response::new(api::ListTenantsResponse {
             tenants: heavy::run(|| view::list(&documents, own.as_ref())),
             limited: own.is_some(),
@@ -111,7 +111,7 @@ impl TenantService for Api {
         let own = self.operator(&request, Act::Read)?.0.teams;
         let read = || {
             let tenant = self.tenant(&request.get_ref().name, own.as_ref())?;
-            let documents = self.node.control.read().clone();
+            let documents = self.node.control.shared();
             let mut detail = view::detail(&documents, &tenant);
             self.add_tenant_rates(&tenant, documents.live_version(&tenant), &mut detail);
             Ok(detail)

@@ -78,7 +78,7 @@ impl Api {
     }
 
     fn record(&self, readings: Readings, began_ms: u64, at_ms: u64) {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let created_ms = |name: &str| Some(documents.families.get(name)?.value.created_ms);
 
         // Readings from before a family was created are those of a deleted one.
@@ -119,7 +119,7 @@ impl Api {
         let to_ms = now_ms();
         let period = to_ms.saturating_sub(period_ms)..to_ms;
 
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let mut subjects = subjects(&documents, request, caller)?;
 
         let history = self.node.throughput_history();

@@ -50,7 +50,7 @@ impl Api {
             days: [from_day..from_day + days, previous_day..from_day],
         };
 
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let (mut first_ms, mut periods) = (to_ms, [Sums::default(), Sums::default()]);
         for part in self.node.gather(&query) {
             let part = part.ok_or_else(|| {

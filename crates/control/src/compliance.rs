@@ -74,7 +74,7 @@ pub struct UnknownRule(pub Vec<String>);
 
 /// Blocks like any read of the partitions.
 pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule> {
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let mut checks = checks(&documents);
     let mut rules: Vec<String> = checks.iter().map(|check| check.rule.clone()).collect();
     rules.dedup();

@@ -118,7 +118,7 @@ struct Inputs<'a> {
     cx: &'a Context,
     request: &'a api::PreviewRequest,
     /// A copy, so that the control group is not locked while partitions are read and configs are parsed.
-    documents: Documents,
+    documents: Arc<Documents>,
     revision: Arc<store::Revision>,
     roles: Vec<Role>,
     current_settings: Settings,
@@ -243,7 +243,7 @@ pub(crate) fn with_implied_checks(
 impl<'a> Inputs<'a> {
     fn load(cx: &'a Context, request: &'a api::PreviewRequest) -> Result<Self, Error> {
         let name = &request.family;
-        let documents = cx.control.read().clone();
+        let documents = cx.control.shared();
         let family = documents.families.get(name);
         let family = &family.ok_or_else(|| Error::Family(name.clone()))?.value;
         let unknown = || Error::Revision {

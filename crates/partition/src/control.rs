@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 use state::control;
 use state::ledger::{Archive, Mirror};
 use tokio::sync::watch;
@@ -14,7 +14,8 @@ pub use state::control::*;
 /// Shared between the state machine, which writes, and everybody else.
 #[derive(Clone)]
 pub struct Control {
-    documents: Arc<RwLock<Documents>>,
+    /// A writer copies them only while a reader still has them from [`Control::shared`].
+    documents: Arc<RwLock<Arc<Documents>>>,
     /// Built from `documents` on first use, and only touched while their lock is held.
     snapshot: Arc<Mutex<Built>>,
     changed: watch::Sender<u64>,
@@ -55,18 +56,23 @@ impl Control {
     /// Fixed documents, which no log writes to.
     pub(crate) fn fixed(documents: Documents) -> Self {
         Control {
-            documents: Arc::new(RwLock::new(documents)),
+            documents: Arc::new(RwLock::new(Arc::new(documents))),
             ..Control::default()
         }
     }
 
     /// For reading; short, and never over an await.
-    pub fn read(&self) -> RwLockReadGuard<'_, Documents> {
-        self.documents.read()
+    pub fn read(&self) -> MappedRwLockReadGuard<'_, Documents> {
+        RwLockReadGuard::map(self.documents.read(), Arc::as_ref)
+    }
+
+    /// The documents as they are now, for slow work. It holds no lock and copies nothing.
+    pub fn shared(&self) -> Arc<Documents> {
+        self.documents.read().clone()
     }
 
     /// The desired state for the documents that the caller has locked. A node's partitions share it.
-    pub fn snapshot(&self, documents: &RwLockReadGuard<'_, Documents>) -> Arc<Snapshot> {
+    pub fn snapshot(&self, documents: &MappedRwLockReadGuard<'_, Documents>) -> Arc<Snapshot> {
         let mut built = self.snapshot.lock();
         let outdated = std::mem::take(&mut built.outdated);
         let snapshot = match built.snapshot.take() {
@@ -83,7 +89,10 @@ impl Control {
     }
 
     fn change(&self, change: impl FnOnce(&mut Documents, &mut Built)) {
-        change(&mut self.documents.write(), &mut self.snapshot.lock());
+        change(
+            Arc::make_mut(&mut self.documents.write()),
+            &mut self.snapshot.lock(),
+        );
     }
 
     /// Wakes on every change.
@@ -132,6 +141,9 @@ impl Mirror for ControlMirror {
 
     fn publish(&mut self) {
         let has_changed = self.restored.is_some() || !self.staged.is_empty();
+        if !has_changed && self.archive.is_none() {
+            return;
+        }
         self.control.change(|documents, built| {
             if let Some(restored) = self.restored.take() {
                 (*documents, *built) = (*restored, Built::default());

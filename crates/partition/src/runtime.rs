@@ -58,6 +58,11 @@ impl Instant {
         period - Duration::from_nanos((self.0.as_nanos() % period.as_nanos()) as u64)
     }
 
+    /// The clock's first reading, if that is later.
+    pub fn saturating_sub(self, duration: Duration) -> Instant {
+        Instant(self.0.saturating_sub(duration))
+    }
+
     /// Zero if `earlier` is later.
     pub fn duration_since(self, earlier: Instant) -> Duration {
         self.0.saturating_sub(earlier.0)

@@ -108,7 +108,7 @@ fn header<M: Mirror>(
         store.has_state(id).map_err(unreadable(id.0))
     };
     let standalone = has_state(0)?;
-    let documents = control.read().clone();
+    let documents = control.shared();
     let layout = Layout::of(&documents, standalone);
     let held: Vec<bool> = layout
         .partitions()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::seeds::{number, seeds};
-use sim::soak::round_trips_by_pass;
+use sim::soak::{observations, round_trips_by_pass};
 use sim::world::{Plan, run};
 
 const TEAMS: u32 = 20;
@@ -17,9 +17,27 @@ fn the_round_trips_of_a_pass_do_not_grow_with_the_open_rollouts() {
             trips.len() >= 20,
             "{rollouts} rollouts slow the passes: {trips:?}"
         );
-        // One finds the readable partitions, and one observes.
-        assert_eq!(trips, vec![2; trips.len()], "with {rollouts} rollouts");
+        // One finds the readable partitions, and one observes unless all rollouts rest.
+        let least = if rollouts == 2 { 2 } else { 1 };
+        let range = trips.iter().min().zip(trips.iter().max());
+        assert_eq!(
+            range,
+            Some((&least, &2)),
+            "with {rollouts} rollouts: {trips:?}"
+        );
     }
+}
+
+#[test]
+fn a_soaking_rollout_rests_until_its_agents_show_activity() {
+    let seen = observations(TEAMS);
+
+    assert!((9_000..=11_000).contains(&seen.quiet_ms), "{seen:?}");
+    assert!(seen.soaked_ms.abs_diff(seen.quiet_ms) <= 500, "{seen:?}");
+    assert!(
+        seen.after_export_ms.max(seen.after_label_ms) <= 700,
+        "{seen:?}"
+    );
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn a_certificate_lists_exactly_the_planted_exposures_and_each_host_once() {
             },
         ))
         .await;
-        let documents = company.cx.control.read().clone();
+        let documents = company.cx.control.shared();
         let request = Request {
             since_ms,
             ..Request::default()
@@ -276,7 +276,7 @@ fn time_that_turns_out_exposed_leaves_the_protected_share() {
             family: "app-5".into(),
             ..Request::default()
         };
-        let documents = company.cx.control.read().clone();
+        let documents = company.cx.control.shared();
         let verdict = control::leaks::of(&company.cx, &documents, "pii", &request)
             .unwrap()
             .verdict;

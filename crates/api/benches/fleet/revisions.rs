@@ -17,7 +17,7 @@ pub async fn run(directory: &Path, added: usize) -> serde_json::Value {
     let names = Vec::from_iter(node.control.read().families.keys().cloned());
     for _ in 0..added {
         for names in names.chunks(FAMILIES_PER_ENTRY) {
-            let (documents, mut writes) = (node.control.read().clone(), vec![]);
+            let (documents, mut writes) = (node.control.shared(), vec![]);
             for name in names {
                 add(&documents, name, &mut writes).expect("every family has completed a rollout");
             }

@@ -135,7 +135,7 @@ impl Api {
         let mut transitions = Vec::from_iter(transitions);
 
         if let Some(reader) = reader {
-            let documents = self.node.control.read().clone();
+            let documents = self.node.control.shared();
             changes::describe(&documents, reader.teams.as_ref(), &offers, &mut transitions);
         }
         Ok((transitions, next))

@@ -118,7 +118,7 @@ impl AgentService for Api {
             !teams::reads_secrets_of(&documents, &caller, &delivered.family, delivered.revision)
         });
         if hides_secrets || is_foreign {
-            let documents = self.node.control.read().clone();
+            let documents = self.node.control.shared();
             let hide = move |detail: &mut _| redaction::hide_in_agent(detail, &documents);
             detail = redaction::redacted(detail, hide).await?;
         } else if caller.grants.fleet_role(Act::ReadSecrets).is_none() {

@@ -116,7 +116,7 @@ impl Api {
             .node
             .gather(&Distributions(selectors.collect()))
             .collect();
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let mut trials = Vec::new();
         for (at, (family, role)) in roles.into_iter().enumerate() {
             let names = replies.iter().filter_map(|reply| reply.get(at)).flatten();

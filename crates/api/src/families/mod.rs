@@ -136,7 +136,7 @@ impl FamilyService for Api {
         request: Request<api::GetManifestRequest>,
     ) -> Reply<api::GetManifestResponse> {
         let operator = self.operator(&request, Act::Read)?;
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let hides_secrets = Api::hides_secrets(&request);
         heavy::run(|| {
             manifests::export(
@@ -173,7 +173,7 @@ impl FamilyService for Api {
         for other in formats::import::others(agents.first(), &request.files, &listed.agents) {
             agents.push(self.get_agent(get(other)).await?.into_inner());
         }
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         heavy::scan(|| manifests::import(&documents, &request, &agents, listed.total))
             .await
             .map(Response::new)
@@ -185,7 +185,7 @@ impl FamilyService for Api {
     ) -> Reply<api::FamilyDetail> {
         self.require(&request, Act::Read)?;
         let (name, number) = (&request.get_ref().name, request.get_ref().revision);
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         lookup::family(&documents, name).map_err(status)?;
         let revision = lookup::revision(&documents, name, number).map_err(status)?;
         let mut detail = heavy::scan(|| self.family_detail(&documents, revision)).await;
@@ -211,7 +211,7 @@ impl FamilyService for Api {
         self.require(&request, Act::Read)?;
         let _permit = heavy::DIFFS.acquire(&self.caller(&request)?).await;
         // A copy, so that the control group is not locked while the diff runs.
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let hidden = Api::hidden(&request);
         let diff = heavy::run(|| revision_diff(&documents, request.get_ref(), hidden));
         diff.map(Response::new).map_err(status)
@@ -278,7 +278,7 @@ impl FamilyService for Api {
         request: Request<api::ListSourcesRequest>,
     ) -> Reply<api::ListSourcesResponse> {
         self.require(&request, Act::Read)?;
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let sources = documents.sources.values();
         let sources = heavy::run(|| {
             sources

@@ -19,7 +19,7 @@ impl Api {
         &self,
         request: &api::ListPiecesRequest,
     ) -> Result<api::ListPiecesResponse, Status> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let (name, role) = split_owner(&request.family);
         let head = lookup::family(&documents, name).map_err(status)?;
         let number = match request.revision {

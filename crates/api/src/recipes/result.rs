@@ -28,7 +28,7 @@ impl Api {
         &self,
         request: &api::GetRolloutResultRequest,
     ) -> Result<api::GetRolloutResultResponse, Status> {
-        let documents = self.node.control.read().clone();
+        let documents = self.node.control.shared();
         let named = lookup::rollout(&documents, &request.id).map_err(status)?;
         let own = last_own_change(&documents, &named.family).filter(|_| named.id != request.id);
         let rollout = own.as_ref().unwrap_or(named);

@@ -47,7 +47,7 @@ impl Api {
         parent: &store::Rollout,
         figures: &super::Figures,
     ) -> api::Rollout {
-        let documents = &self.node.control.read().clone();
+        let documents = &self.node.control.shared();
         let progress = ParentProgress::new(documents, parent);
         let families = progress.families_with_new_children();
         let mut statuses = progress.for_stages(&families);

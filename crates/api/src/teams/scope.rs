@@ -326,7 +326,7 @@ impl<'a> Scope<'a> {
     /// Deleting or deactivating a family frees its agents for a family of another name, which an overlay may not select.
     pub fn removal(&self, name: &str) -> Checked {
         self.family(name)?;
-        let documents = self.api.node.control.read().clone();
+        let documents = self.api.node.control.shared();
         control::ops::check_removal(&self.api.node, &documents, name)
             .map_err(|it| outside(it.to_string()))?;
         let overlays = documents

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use fleet::rollout::EVIDENCE_AGE_MS_MAX;
 use parking_lot::Mutex;
 use partition::ledger::now_ms;
+use partition::runtime::Instant;
 use proto::api;
 use proto::store::SampledAgent;
 
@@ -44,6 +47,19 @@ impl EvidenceCache {
         waves
             .map(|(key, it)| (key.clone(), it.shown.clone()))
             .collect()
+    }
+
+    /// The earlier of `pass` and the rollout's oldest measurement. `None` if that is no longer current.
+    pub(crate) fn measured_since(&self, rollout: &str, pass: Instant) -> Option<Instant> {
+        let all = self.0.lock();
+        let waves = all.get(rollout).into_iter().flat_map(|it| it.values());
+        let age_ms = waves
+            .map(|it| now_ms().saturating_sub(it.at_ms))
+            .max()
+            .unwrap_or(0);
+
+        let measured = Instant::now().saturating_sub(Duration::from_millis(age_ms));
+        (age_ms <= EVIDENCE_AGE_MS_MAX).then_some(measured.min(pass))
     }
 
     pub(crate) fn insert(&self, rollout: &str, waves: WaveMeasurements) {

@@ -34,6 +34,7 @@ pub struct QuotaStatus {
 }
 
 /// A rollout's members and losses at one time.
+#[derive(Clone)]
 pub struct RolloutCounts {
     pub observed: Observed,
     /// `None` until the rollout has started.
@@ -53,7 +54,7 @@ pub struct LossTotals {
     pub waiting_agents: u64,
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct RolloutPhase {
     state: i32,
     /// Changes with each resume.
@@ -72,6 +73,16 @@ impl RolloutPhase {
 }
 
 impl StatusCache {
+    /// The counts of these rollouts have not changed since their last pass, so readers need not count again.
+    pub(crate) fn confirm_counts(&self, rollouts: &[String]) {
+        let (mut all, now_ms) = (self.last_pass(), partition::ledger::now_ms());
+        for id in rollouts {
+            if let Some(counts) = all.get_mut(id) {
+                Arc::make_mut(counts).at_ms = now_ms;
+            }
+        }
+    }
+
     /// Empty if the rollout is not open, or has just taken a step.
     pub fn of(&self, rollout: &str) -> Vec<Located<Waiting>> {
         let mut all = self

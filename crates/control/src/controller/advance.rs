@@ -11,6 +11,7 @@ use tokio::sync::SemaphorePermit;
 use super::churn::Next;
 use super::memory::Memory;
 use super::pass::{Open, Seen, is_active};
+use super::rest::Rest;
 use super::steps::apply;
 use super::{missed, overlay, run_blocking};
 use crate::context::{Context, tally};
@@ -82,6 +83,14 @@ pub(super) async fn advance(
     let memory = open.memory.insert(memory);
     memory.record_plan(&next);
     if next.steps.is_empty() {
+        let is_settled = is_current
+            && !memory.has_step
+            && seen.has_churn != Some(true)
+            && seen.account.is_settled();
+        let since = cx.evidence.measured_since(&stored.id, memory.last_pass);
+        memory.rest = since
+            .filter(|_| is_settled)
+            .and_then(|it| Rest::after(&next, rollout, &observed, it));
         return save_progress(cx, memory, (version, &stored), Instant::now()).await;
     }
 

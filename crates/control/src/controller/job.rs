@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use fleet::reasons::{Located, Waiting};
 use partition::chain;
+use partition::control::Documents;
 use partition::ledger::{LogError, ProposeError};
 use proto::store::{self, RolloutState};
 
@@ -63,6 +64,33 @@ impl Job {
     }
 }
 
+/// What another rollout demands of a family's rollout, whatever its members do.
+pub(super) enum Interruption {
+    /// Its parent no longer wants it.
+    Unwanted,
+    /// It must give way to this rollback.
+    Overruled(Box<store::Rollout>),
+    Masking(Waiting),
+}
+
+pub(super) fn interruption(documents: &Documents, stored: &store::Rollout) -> Option<Interruption> {
+    if stored.roll_back.as_ref().is_none_or(|it| !it.all)
+        && overlay_progress::is_unwanted(documents, stored)
+    {
+        return Some(Interruption::Unwanted);
+    }
+    if !stored.prepared {
+        return None;
+    }
+
+    let overruling = overruling_rollback(documents, stored)
+        .filter(|_| stored.state() != RolloutState::RollingBack);
+    match overruling {
+        Some(rollback) => Some(Interruption::Overruled(rollback.clone().into())),
+        None => awaited_masking(documents, stored).map(Interruption::Masking),
+    }
+}
+
 async fn step(open: &mut Open) -> Result<(), ProposeError> {
     let (cx, version, stored) = (
         &open.cx,
@@ -76,23 +104,19 @@ async fn step(open: &mut Open) -> Result<(), ProposeError> {
     if stored.overlay.is_some() {
         return Box::pin(overlay::step(cx, version, stored)).await;
     }
-    if stored.roll_back.as_ref().is_none_or(|it| !it.all)
-        && overlay_progress::is_unwanted(&cx.control.read(), &stored)
-    {
-        return verbs::undo_child(cx, version, stored).await;
-    }
-    let overruling = overruling_rollback(&cx.control.read(), &stored).cloned();
-    if let Some(rollback) =
-        overruling.filter(|_| stored.prepared && stored.state() != RolloutState::RollingBack)
-    {
-        return beside::give_way(cx, &open.doc, &rollback).await;
-    }
-    let masking = awaited_masking(&cx.control.read(), &stored);
-    if let Some(masking) = masking.filter(|_| stored.prepared) {
-        // Its members are changing for another reason, so this time proves nothing and must not count as soak.
-        open.memory = None;
-        cx.waiting.write(&stored.id, vec![masking.into()]);
-        return Ok(());
+    let interruption = interruption(&cx.control.read(), &stored);
+    match interruption {
+        None => {}
+        Some(Interruption::Unwanted) => return verbs::undo_child(cx, version, stored).await,
+        Some(Interruption::Overruled(rollback)) => {
+            return beside::give_way(cx, &open.doc, &rollback).await;
+        }
+        Some(Interruption::Masking(masking)) => {
+            // Its members are changing for another reason, so this time proves nothing and must not count as soak.
+            open.memory = None;
+            cx.waiting.write(&stored.id, vec![masking.into()]);
+            return Ok(());
+        }
     }
 
     let waiting = match (open.seen.take(), stored.state(), &open.awaited) {

@@ -7,6 +7,7 @@ use fleet::rollout::{AcceptedFailures, Clock, Plan, Rollout, Verdict};
 use proto::store;
 
 use super::churn::Churn;
+use super::rest::Rest;
 use partition::control::forgive;
 use partition::runtime::Instant;
 
@@ -35,13 +36,15 @@ pub struct Memory {
     pub since: Instant,
     /// When it last had its turn to be sampled.
     pub sampled: Option<Instant>,
+    /// Set while its last plan only waits for soak time.
+    pub rest: Option<Rest>,
     /// The time that the current pass adds to its clocks.
     pub elapsed_ms: u64,
     /// How long the process had run at the last pass.
     awake_ms: u64,
     /// The least time between two writes of its progress.
     save_interval: Duration,
-    last_pass: Instant,
+    pub last_pass: Instant,
     last_write: Instant,
     /// The version of the rollout document that this state extends.
     version: u64,
@@ -80,6 +83,7 @@ impl Memory {
             completes: false,
             since: now,
             sampled: None,
+            rest: None,
             elapsed_ms: 0,
             awake_ms: 0,
             save_interval: SAVE_INTERVAL,
@@ -112,6 +116,7 @@ impl Memory {
 
     /// Measures the time since the previous pass, without stalls of the process. `open` is the number of open rollouts.
     pub fn start_pass(&mut self, rollout: &Rollout, now: Instant, awake_ms: u64, open: usize) {
+        self.rest = None;
         let elapsed = now.duration_since(std::mem::replace(&mut self.last_pass, now));
         let awake =
             Duration::from_millis(awake_ms - std::mem::replace(&mut self.awake_ms, awake_ms));
@@ -127,6 +132,11 @@ impl Memory {
                 super::STALL
             }));
         self.save_interval = SAVE_INTERVAL.max(Duration::from_secs(open as u64 / SAVES_PER_SECOND));
+    }
+
+    /// Its rest, unless another writer has changed the document.
+    pub fn rest_at(&self, version: u64) -> Option<Rest> {
+        self.rest.filter(|_| self.version == version)
     }
 
     /// Overlays the unsaved progress on the rollout.

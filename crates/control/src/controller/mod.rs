@@ -5,7 +5,8 @@
 //!
 //! | Step | Module |
 //! |---|---|
-//! | Read every open rollout's members and evidence | `pass`, with [`crate::rollout`] |
+//! | Leave out the rollouts that only soak, and show no activity | `rest` |
+//! | Read the others' members and evidence | `pass`, with [`crate::rollout`] |
 //! | Choose what to do for one family | `job` |
 //! | Build a planned rollout's member lists, and open it | `prepare` |
 //! | Start the children of an overlay's rollout | `overlay` |
@@ -35,6 +36,7 @@ mod pass;
 pub mod prepare;
 mod quotas;
 pub(crate) mod replaced;
+mod rest;
 mod roster;
 mod steps;
 pub(crate) mod succession;
@@ -68,6 +70,7 @@ use crate::context::{Context, status};
 use crate::regions;
 use job::Job;
 use pass::Open;
+use rest::LatestActivity;
 use roster::{Pass, Roster};
 
 /// The target time between the starts of two reconcile passes.
@@ -139,7 +142,7 @@ impl Controller {
                 *self.cx.waiting.quotas() = status::QuotaStatus::default();
                 (self.cx.sync_unsummarized().await, Duration::ZERO)
             } else {
-                let unread = self.cx.sync_all().await;
+                let unread = self.sync().await;
                 let (round_trip, synced) = (began.elapsed(), Instant::now());
                 quotas::divide(&self.cx, &mut divider, &unread, began).await;
                 self.start_jobs(&jobs, Pass::Regular, unread.clone()).await;
@@ -150,6 +153,27 @@ impl Controller {
                 .saturating_sub(began.elapsed())
                 .max(rest_after(worked));
         }
+    }
+
+    /// Returns the partitions that cannot be read. With many open rollouts, it also gives the roster their activity.
+    async fn sync(&self) -> Vec<String> {
+        let has_few = self
+            .cx
+            .control
+            .read()
+            .rollouts
+            .open()
+            .nth(rest::FEW)
+            .is_none();
+        if has_few {
+            self.roster.lock().activity = LatestActivity::default();
+            return self.cx.sync_all().await;
+        }
+
+        let (asked, query) = (Instant::now(), self.roster.lock().activity.query());
+        let (unread, activity) = rest::sync_with_activity(&self.cx, &query).await;
+        self.roster.lock().activity.add(asked, activity);
+        unread
     }
 
     /// They run beside the regular passes, for the rollouts that the [`Roster`] chooses.
@@ -201,14 +225,16 @@ impl Controller {
     /// Observes the rollouts of a pass, and starts their jobs. The `unread` partitions could not be synced.
     async fn start_jobs(&self, jobs: &Jobs, pass: Pass, unread: Vec<String>) {
         let unavailable = regions::of_partitions(&self.cx, &unread);
-        let taken = self.roster.lock().take(&self.cx.control.read(), pass);
+        let (taken, resting) = self.roster.lock().take(&self.cx.control.read(), pass);
+        let count = taken.len() + resting.len();
+        self.cx.waiting.confirm_counts(&resting);
         let open = Vec::from_iter(
             taken
                 .into_iter()
                 .map(|(doc, memory)| Open::new(&self.cx, doc, memory, &unavailable)),
         );
         let awake_ms = self.awake_ms.load(Ordering::Relaxed);
-        let observed = run_blocking(move || pass::observe_all(open, unread, awake_ms)).await;
+        let observed = run_blocking(move || pass::observe_all(open, count, unread, awake_ms)).await;
         for job in Job::by_family(observed.unwrap_or_default()) {
             let _ = jobs.unbounded_send(job); // the receiver outlives the passes
         }

@@ -36,7 +36,7 @@ pub(crate) async fn step(
     version: u64,
     parent: store::Rollout,
 ) -> Result<(), ProposeError> {
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let waiting = match rollout_state(parent.state()) {
         State::Planned | State::AwaitingApproval => {
             return open(cx, &documents, version, parent).await;
@@ -252,7 +252,7 @@ async fn finish(
         }
 
         // A family that was activated while the certificate was recorded still needs the version.
-        let now = cx.control.read().clone();
+        let now = cx.control.shared();
         let progress = ParentProgress::new(&now, &parent);
         if !progress
             .families()

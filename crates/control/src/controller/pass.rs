@@ -137,9 +137,14 @@ pub(super) fn is_active(rollout: &Rollout) -> bool {
     matches!(rollout.state, State::Running | State::RollingBack)
 }
 
-/// The `unread` partitions could not be synced. `awake_ms` is for how long this process has run.
-pub(super) fn observe_all(mut open: Vec<Open>, unread: Vec<String>, awake_ms: u64) -> Vec<Open> {
-    let (count, batch) = (open.len(), Batch::missing(unread));
+/// `count` includes the rollouts that rest. The `unread` partitions could not be synced. `awake_ms` is for how long this process has run.
+pub(super) fn observe_all(
+    mut open: Vec<Open>,
+    count: usize,
+    unread: Vec<String>,
+    awake_ms: u64,
+) -> Vec<Open> {
+    let batch = Batch::missing(unread);
     let is_judged = |it: &Open| {
         let stored = &*it.doc.value;
         stored.prepared

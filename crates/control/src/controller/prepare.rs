@@ -98,7 +98,7 @@ pub(super) async fn prepare(
 
 async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<(), NotOpened> {
     let began = partition::runtime::Instant::now();
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let target = load(&documents, &stored)?;
     check_overlays(&documents, &stored)?;
     if let Some(change) = recompose::entry(&documents, (version, &stored), &target)? {

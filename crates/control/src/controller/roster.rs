@@ -12,8 +12,9 @@ use std::time::Duration;
 use partition::control::{Doc, Documents};
 use proto::store::{self, RolloutState};
 
-use super::job::Job;
+use super::job::{self, Job};
 use super::memory::Memory;
+use super::rest::LatestActivity;
 use crate::context::tally::Gates;
 
 /// Above this many open rollouts, up to a quarter as many get quick passes.
@@ -35,7 +36,11 @@ pub(super) struct Roster {
     busy: BTreeSet<String>,
     /// The families that get quick passes.
     quick: BTreeSet<String>,
+    pub activity: LatestActivity,
 }
+
+/// A rollout for a pass, with its memory.
+type Taken = (Doc<store::Rollout>, Option<Memory>);
 
 impl Roster {
     /// Chooses the families for quick passes, and returns whether there are any.
@@ -72,27 +77,32 @@ impl Roster {
         !self.quick.is_empty()
     }
 
-    /// The rollouts for a pass. Their families are busy until [`Roster::finish`].
-    pub fn take(
-        &mut self,
-        documents: &Documents,
-        pass: Pass,
-    ) -> Vec<(Doc<store::Rollout>, Option<Memory>)> {
+    /// The rollouts for a pass, and the IDs of those that rest. The families of the first are busy until [`Roster::finish`].
+    pub fn take(&mut self, documents: &Documents, pass: Pass) -> (Vec<Taken>, Vec<String>) {
         self.choose_quick(documents);
         let is_due = |family: &String| {
             !self.busy.contains(family) && self.quick.contains(family) == (pass == Pass::Quick)
         };
-        let docs = Vec::from_iter(
-            documents
-                .rollouts
-                .open()
-                .filter(|it| is_due(&it.value.family)),
-        );
+        let due = documents
+            .rollouts
+            .open()
+            .filter(|it| is_due(&it.value.family));
+        let (resting, docs): (Vec<_>, Vec<_>) =
+            due.partition(|it| pass == Pass::Regular && self.rests(documents, it));
+
         self.busy
             .extend(docs.iter().map(|it| it.value.family.clone()));
-        docs.into_iter()
-            .map(|it| (it.clone(), self.memory.remove(&it.value.id)))
-            .collect()
+        let taken = docs
+            .into_iter()
+            .map(|it| (it.clone(), self.memory.remove(&it.value.id)));
+        let resting = resting.iter().map(|it| it.value.id.clone());
+        (taken.collect(), resting.collect())
+    }
+
+    fn rests(&self, documents: &Documents, doc: &Doc<store::Rollout>) -> bool {
+        let rest = (self.memory.get(&doc.value.id)).and_then(|it| it.rest_at(doc.version));
+        rest.is_some_and(|rest| self.activity.allows(rest, &doc.value.family))
+            && job::interruption(documents, &doc.value).is_none()
     }
 
     pub fn finish(&mut self, job: Job) {

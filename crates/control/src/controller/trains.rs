@@ -60,7 +60,7 @@ fn is_in_open_train(documents: &Documents, tenant: &Tenant) -> bool {
 }
 
 async fn step(cx: &Context, family: String) -> Result<(), verbs::VerbError> {
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     if let Some(train) = lookup::open_rollouts(&documents, &family).find(|it| it.train.is_some()) {
         return turn_back(cx, &documents, train).await;
     }

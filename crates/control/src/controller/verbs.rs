@@ -135,7 +135,7 @@ async fn attempt(
     } else {
         None
     };
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let found = documents.find_rollout(id);
     let found = found.ok_or_else(|| VerbError::Unknown(id.to_owned()))?;
     let (id, key) = (

@@ -121,7 +121,7 @@ pub(crate) fn changes(cx: &Context) -> Changes {
             all.entry(name).or_default().add(part);
         }
     }
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let missed = all
         .iter()
         .filter(|(_, it)| it.departures.has_vanished(now_ms()) && it.has_unmarked);

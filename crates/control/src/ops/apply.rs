@@ -80,11 +80,11 @@ pub(super) async fn unstored<F: Future<Output = Findings>>(
 ) -> Result<(Vec<Outcome>, Documents, Vec<store::Write>)> {
     sources::check_request(request)?;
     let (manifests, findings) = check(cx, request, caller, lint).await?;
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let mut tx = Transaction::new(&documents, caller.name());
     let outcomes = block_in_place(|| decide(cx, &mut tx, request, caller, (&manifests, &findings)));
     let writes = tx.writes;
-    Ok((outcomes?, documents, writes))
+    Ok((outcomes?, Documents::clone(&documents), writes))
 }
 
 /// Parses the manifests, and runs the checks that are too slow to repeat after a conflict.
@@ -95,7 +95,7 @@ async fn check<F: Future<Output = Findings>>(
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<(Vec<Manifest>, Findings)> {
     let (manifests, changed, trials) = block_in_place(|| -> Result<_> {
-        let documents = cx.control.read().clone();
+        let documents = cx.control.shared();
         let mut manifests = validation::parse(&documents, &request.manifests)?;
         objects::default_local_config(&documents, &mut manifests);
         if !request.refresh_patterns {

@@ -100,7 +100,7 @@ pub(super) async fn compute(
     }
     let (shared, back) = (cx.clone(), request.back);
     let mut preview = unblock(move || preview::make(&shared, &request, plan, purpose)).await??;
-    let (documents, shown) = (cx.control.read().clone(), &mut preview.shown);
+    let (documents, shown) = (cx.control.shared(), &mut preview.shown);
     // Agents that return to their earlier family never run this revision.
     let returning: u64 = shown.returns.iter().map(|it| it.agents).sum();
     let all_return = returning > 0 && returning == shown.members;
@@ -321,7 +321,7 @@ fn requirements(
     preview: &Preview,
 ) -> Vec<api::Requirement> {
     use api::RequirementKind::*;
-    let (documents, family, back) = (&cx.control.read().clone(), &request.family, request.back);
+    let (documents, family, back) = (&cx.control.shared(), &request.family, request.back);
     let mut all = Vec::new();
     if let Ok(revision) = lookup::revision(documents, family, preview.shown.revision) {
         if !revision.rejected.is_empty() {

@@ -162,7 +162,7 @@ pub(super) async fn test(cx: &Context, manifests: &[Manifest]) -> (Findings, Vec
         let Manifest::Tenant(spec) = manifest else {
             continue;
         };
-        let documents = &cx.control.read().clone();
+        let documents = &cx.control.shared();
         let Some(stable) = documents
             .stable_revision(&spec.family)
             .filter(|_| is_changed(documents, manifest))

@@ -55,7 +55,7 @@ impl<'a> Transaction<'a> {
 }
 
 /// Runs `decide` and commits what it stages, at most once for an idempotency `key` that is not empty. `decide` gets a
-/// copy of the documents, so it may be slow and may query partitions.
+/// snapshot of the documents, so it may be slow and may query partitions.
 pub(super) async fn commit<T>(
     cx: &Context,
     actor: &str,
@@ -63,7 +63,7 @@ pub(super) async fn commit<T>(
     decide: impl Fn(&mut Transaction<'_>) -> Result<T>,
 ) -> Result<T> {
     let attempt = || {
-        let documents = cx.control.read().clone();
+        let documents = cx.control.shared();
         let mut tx = Transaction::new(&documents, actor);
         let output = block_in_place(|| decide(&mut tx))?;
         Ok((tx.into_entry(), output))

@@ -89,7 +89,7 @@ fn newest(documents: &Documents, family: &str) -> Option<Choice> {
 }
 
 fn last_change(cx: &Context, request: &UndoRolloutRequest) -> Result<Choice> {
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let named = documents.rollouts.get(&request.id).map(|it| &*it.value);
     if let Some(open) = named.filter(|it| lookup::is_open(it))
         && (is_undo(open) || !open.parent.is_empty())

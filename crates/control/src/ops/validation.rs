@@ -142,7 +142,7 @@ pub(super) async fn against_fleet<F: Future<Output = Findings>>(
     families: Vec<FamilySpec>,
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<Findings> {
-    let (shared, documents) = (cx.clone(), cx.control.read().clone());
+    let (shared, documents) = (cx.clone(), cx.control.shared());
     let scan = move || {
         // The caller reports a family that cannot be composed.
         let compose = |it: FamilySpec| compose_spec(&documents, &it).unwrap_or((it, None));

@@ -88,7 +88,7 @@ pub fn assign(
         control::order(revision, left.map(|left| &*left.value))
     };
 
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let stable = documents.stable_revision(&revision.family);
     let roles = revision.roles.iter().enumerate();
     let carried =

@@ -276,7 +276,7 @@ impl<'a> Comparer<'a> {
                     .map(|(family, _, number)| (family, *number)),
             );
         }
-        let documents = self.cx.control.read().clone();
+        let documents = self.cx.control.shared();
         let mut mask = masks::of_revision(revision);
         for (family, number) in origins {
             mask.extend(&masks::of_family(&documents, family, number));
@@ -411,7 +411,7 @@ impl<'a> Comparer<'a> {
         let before = self.earlier.get(&agent)?;
         // Everybody waits for who holds the documents: they are hashed without.
         let all = || {
-            let documents = self.cx.control.read().clone();
+            let documents = self.cx.control.shared();
             delivered(&documents, self.family)
         };
         let listed = self.deliveries.get_or_init(all).get(before).cloned();

@@ -45,7 +45,7 @@ pub(crate) fn compute(
     plan: PlanSpec,
     purpose: Purpose,
 ) -> Result<Preview, Error> {
-    let documents = &cx.control.read().clone();
+    let documents = &cx.control.shared();
     let (version, overlay) = load(documents, request)?;
     let parent = planned_parent(request, &version, &plan);
     let progress = ParentProgress::new(documents, &parent);

@@ -153,6 +153,11 @@ impl RolloutAccount {
         }
     }
 
+    /// Whether it is whole, and only activity of the rollout's own members can change it.
+    pub fn is_settled(&self) -> bool {
+        !self.is_partial && self.draining.is_empty() && self.senders.is_empty()
+    }
+
     fn add_members(
         &mut self,
         cx: &Context,

@@ -54,7 +54,7 @@ partition::client::register!(CountHolders, "count_holders");
 
 /// Calls `visit` for each agent whose last offer uses `secret/NAME`, with its [`Holder::version`].
 pub(crate) fn scan(partition: &Partition, secret: &str, mut visit: impl FnMut(&Row, u64)) {
-    let documents = partition.control().read().clone();
+    let documents = partition.control().shared();
     let mut versions = BTreeMap::new();
     for row in partition.index().read().agents() {
         let Some(last) = row.delivery.as_deref() else {

@@ -1,6 +1,7 @@
 //! The input of an upgrade check: each stable role, the versions of its agents, and the configs that it delivers.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
 use fleet::versions::Spread;
@@ -26,7 +27,7 @@ use crate::typed;
 
 /// The stable revisions and their connected agents at one moment.
 pub struct UpgradeInventory {
-    documents: Documents,
+    documents: Arc<Documents>,
     /// By family and role.
     roles: BTreeMap<(String, String), RoleAgents>,
     unassigned: RoleAgents,
@@ -55,7 +56,7 @@ struct RoleAgents {
 impl UpgradeInventory {
     /// With a selector, it has only the roles that own a matching agent. Without `families`, it has all.
     pub fn of(cx: &Context, selector: Option<Selector>, families: &[String]) -> Self {
-        let documents = cx.control.read().clone();
+        let documents = cx.control.shared();
         let is_wanted = |name: &&String| families.is_empty() || families.contains(name);
         let names = documents.families.keys().filter(is_wanted);
         let mut roles = BTreeMap::new();

@@ -103,6 +103,20 @@ impl Query for CountChunks {
     }
 }
 
+/// Asks what has happened within so many milliseconds.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct ReadActivity(pub u64);
+
+crate::client::register!(ReadActivity, "activity");
+
+impl Query for ReadActivity {
+    type Reply = crate::RecentActivity;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.activity(self.0)
+    }
+}
+
 /// Whether a member has departed or an agent has arrived.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub struct HasChurn(pub store::Rollout);

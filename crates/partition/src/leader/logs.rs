@@ -24,6 +24,7 @@ impl Partition {
             let row = columns.agent(uid);
             if let Some(row) = row.filter(|it| accepts_token(it, &sample.token)) {
                 let owner = (row.delivery.as_ref()).map(|it| (it.family.clone(), it.revision));
+                self.usages_mut().activity.note(row, self.monotonic_ms());
                 let errors = sample.errors.iter().map(|it| (*uid, it));
                 by_owner.entry(owner).or_default().extend(errors);
             }

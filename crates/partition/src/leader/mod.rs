@@ -20,6 +20,7 @@
 //! - A new leader waits 20 s before counting silence, because gateways may still trust its predecessor. Time without
 //!   quorum does not count.
 
+mod activity;
 mod admission;
 mod agent_locks;
 mod bodies;
@@ -64,6 +65,7 @@ use state::partition::presence::{Core, Timing};
 use state::partition::status::cache::MemberCache;
 use tokio::sync::broadcast;
 
+pub use activity::RecentActivity;
 pub use admission::SHED_REGISTRATIONS_AT;
 pub use bodies::CollectError;
 pub use candidates::Candidate;

@@ -17,8 +17,10 @@ use crate::ledger::now_ms;
 const STORED_PER_TICK: usize = 25;
 /// How long an agent stays listed after its last trouble.
 const KEPT_MS: u64 = 3_600_000;
+/// Trouble after a longer pause than this counts as new.
+const PAUSE_MS: u64 = 90_000;
 /// All open rollouts share one reading of the routes for this long.
-const CACHED_MS: u64 = 1_000;
+pub(super) const CACHED_MS: u64 = 1_000;
 
 #[derive(Default)]
 pub(super) struct Troubled {
@@ -59,7 +61,9 @@ pub(super) type Cache = (u64, Arc<Routes>);
 
 impl Troubled {
     /// Call it after each export or logged rejection. `since_ms` is when the time that it covers began.
-    pub fn note(&mut self, uid: Uid, series: &Series, since_ms: u64) {
+    ///
+    /// Returns whether the agent has new trouble.
+    pub fn note(&mut self, uid: Uid, series: &Series, since_ms: u64) -> bool {
         let new = series
             .account()
             .losses()
@@ -68,9 +72,9 @@ impl Troubled {
         if new.clone().next().is_some() {
             self.unstored.insert(uid);
         }
-        if new.clone().any(Loss::is_counted) || series.episodes().open().next().is_some() {
-            self.agents.insert(uid, now_ms());
-        }
+        let has_trouble =
+            new.clone().any(Loss::is_counted) || series.episodes().open().next().is_some();
+        has_trouble && (self.agents.insert(uid, now_ms())).is_none_or(|it| it + PAUSE_MS < now_ms())
     }
 
     /// An absent agent's record must state what it has left in its queues.

@@ -24,8 +24,9 @@ use proto::uid::Uid;
 use state::inventory::Row;
 
 use super::Partition;
+use super::activity::Activity;
 use super::rates::RateTable;
-use super::troubled::Troubled;
+use super::troubled::{self, Troubled};
 use crate::ledger::now_ms;
 
 /// An agent's history is freed this long after its last export.
@@ -45,6 +46,7 @@ pub struct Usages {
     troubles: BTreeMap<Uid, (u64, Vec<Trouble>)>,
     rates: RateTable,
     pub(super) troubled: Troubled,
+    pub(super) activity: Activity,
     layouts: Layouts,
     recorded: Recorded,
     /// `None` while nothing records them, and after an overflow.
@@ -245,7 +247,7 @@ impl Partition {
     /// Returns the agents that may have troubles.
     fn record_series(&self, samples: Vec<(Uid, Sample, bool)>) -> Vec<Uid> {
         let mut suspects = Vec::new();
-        let (now, leads) = (now_ms(), self.leads());
+        let (now, monotonic_ms, leads) = (now_ms(), self.monotonic_ms(), self.leads());
         let columns = self.index.read();
         let usages = &mut *self.usages_mut();
         for (uid, sample, valid_token) in samples {
@@ -267,9 +269,15 @@ impl Partition {
             if series.latest().is_some_and(|it| it.to_ms > since_ms) {
                 usages
                     .volume
-                    .add(row, series, since_ms == 0, [now, self.monotonic_ms()]);
+                    .add(row, series, since_ms == 0, [now, monotonic_ms]);
             }
-            usages.troubled.note(uid, series, since_ms);
+            usages.activity.note(row, monotonic_ms);
+            // It may send to a collector of another family, whose rollout sees that once its cache has expired.
+            if usages.troubled.note(uid, series, since_ms) {
+                usages
+                    .activity
+                    .note_general(monotonic_ms + troubled::CACHED_MS);
+            }
             usages.unrecorded.take_if(|it| it.len() >= UNRECORDED_MAX);
             if let Some(queue) = &mut usages.unrecorded {
                 queue.extend(counted.map(|it| (uid, it)));
@@ -358,6 +366,7 @@ impl Partition {
         usages
             .troubled
             .sweep(now, |uid| usages.series.contains_key(uid));
+        usages.activity.sweep(self.monotonic_ms());
         usages.layouts.sweep();
         usages.messages.sweep();
     }

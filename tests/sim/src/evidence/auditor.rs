@@ -25,7 +25,7 @@ fn read(world: &World, since_ms: u64, until_ms: u64) -> Result<Leaks, String> {
         .leader(CONTROL)
         .ok_or("there is no leader")?
         .context;
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     let request = Request {
         since_ms,
         until_ms,

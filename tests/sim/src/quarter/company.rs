@@ -249,7 +249,7 @@ impl Company {
             limit: 50,
             ..Request::default()
         };
-        let documents = self.cx.control.read().clone();
+        let documents = self.cx.control.shared();
         leaks::of(&self.cx, &documents, OVERLAY, &request).expect("the overlay counts")
     }
 }

@@ -31,7 +31,7 @@ impl Api {
     ) -> Result<ReviewContentResponse, Status> {
         let only_configs = request.only_configs;
         let (family, (configs, skipped), review) = heavy::scan(|| {
-            let documents = self.node.control.read().clone();
+            let documents = self.node.control.shared();
             let family = edited(&documents, &request, caller)?;
             let configs = configs(&documents, &family)?;
             let review =

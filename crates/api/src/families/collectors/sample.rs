@@ -36,7 +36,7 @@ impl Api {
             )));
         }
         let (config, distributions) = heavy::scan(|| {
-            let documents = self.node.control.read().clone();
+            let documents = self.node.control.shared();
             let (selector, config) = config(&documents, &request)?;
             let query = Distributions(vec![selector]);
             let distributions: BTreeSet<_> = self.node.gather(&query).flatten().flatten().collect();

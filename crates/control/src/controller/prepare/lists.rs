@@ -55,7 +55,7 @@ pub(super) fn build(
         of_partition.retain(|it| is_served(it, &accepted, revision));
     }
     if !lookup::is_own_change(stored) {
-        let documents = cx.control.read().clone();
+        let documents = cx.control.shared();
         for of_partition in &mut candidates {
             beside::keep_members(&documents, stored, of_partition);
             of_partition.retain(|it| is_for_overlay(it, &stored.family));

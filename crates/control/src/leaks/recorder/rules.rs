@@ -35,7 +35,7 @@ impl SharedRules {
         let mut newest = self.0.lock();
         newest.take_if(|it| it.0 < epoch || it.1 != day);
         let (.., all) = newest.get_or_insert_with(|| {
-            let documents = control.read().clone();
+            let documents = control.shared();
             let rules = |name: String| (name.clone(), Arc::new(Rules::of(&documents, &name)));
             (
                 documents.epoch(),

@@ -34,7 +34,7 @@ pub(crate) fn of_members(
 ) -> Result<RestartRisks, Error> {
     let mut comparer = Comparer::new(cx, &revision.family);
     comparer.prefetch(candidates)?;
-    let documents = cx.control.read().clone();
+    let documents = cx.control.shared();
     comparer.restart_risks(&destinations(&documents, revision, candidates))
 }
 

@@ -123,7 +123,7 @@ pub(super) fn warnings(
     revisions: &BTreeMap<String, store::Revision>,
     reach: &Reach,
 ) -> Vec<Finding> {
-    let (mut findings, documents) = (Vec::new(), cx.control.read().clone());
+    let (mut findings, documents) = (Vec::new(), cx.control.shared());
     let all = reach.families.iter();
     let partly_able = all.filter(|(_, it)| it.lacking > 0 && it.changed > 0);
     if let Some(families) = named(partly_able.map(|(name, _)| name)) {

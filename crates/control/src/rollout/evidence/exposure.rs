@@ -28,7 +28,7 @@ pub(super) fn members(
         return BTreeMap::new();
     }
 
-    let documents = partition.control().read().clone();
+    let documents = partition.control().shared();
     let snapshot = partition.snapshot();
     let masking = documents
         .revision(&rollout.family, rollout.to)
