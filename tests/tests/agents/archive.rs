@@ -133,13 +133,16 @@ fn resident_mib(server: &Server) -> f64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_memory_stays_level_while_ten_times_as_many_pods_come_and_go() {
     const PODS: usize = 5_000;
+    /// The generations that fill the store's block cache and memtables, which have a fixed size.
+    const WARM: usize = 2;
+    const CACHES_MIB: f64 = 128.0;
     let server = Server::start(&ARCHIVE);
     let manifest = family("edge", 1, &[role("agent", "role = agent", &config("one"))]);
     let manifests = [manifest, plan("all", &["size: 1", "size: 100%"], "")].join("---\n");
     server.cli().apply(&server.write("edge.yaml", &manifests));
 
     let mut resident = Vec::new();
-    for generation in 0..=10 {
+    for generation in 0..=WARM + 10 {
         let mut pods = FleetConfig::new(server.ws_url(), PODS);
         (pods.pods, pods.transport) = (Pods::Varied, Transport::Ws);
         pods.numbering = Numbering {
@@ -167,7 +170,7 @@ async fn slow_memory_stays_level_while_ten_times_as_many_pods_come_and_go() {
             holds(total == PODS, total)
         })
         .await;
-        if generation % 10 == 0 {
+        if [0, WARM, WARM + 10].contains(&generation) {
             // The allocator returns what a burst of registrations has freed only after ten seconds.
             tokio::time::sleep(Duration::from_secs(30)).await;
         }
@@ -177,5 +180,9 @@ async fn slow_memory_stays_level_while_ten_times_as_many_pods_come_and_go() {
         has(&server, [0, (generation + 1) * PODS]).await;
     }
     println!("MiB with each generation of {PODS} pods: {resident:.0?}");
-    assert!(resident[10] <= resident[0] * 1.2, "{resident:.0?}");
+    let [new, warm, last] = [0, WARM, WARM + 10].map(|it| resident[it]);
+    assert!(
+        last <= warm * 1.2 && last <= new + CACHES_MIB,
+        "{resident:.0?}"
+    );
 }
