@@ -33,6 +33,7 @@ from . import (
     recovery,
     regions,
     sensitive,
+    soaking,
     tenants,
     updater,
     wave,
@@ -43,8 +44,8 @@ from .programs import PROFILE, ROOT, Programs, run
 HEADLINE = [
     *(delivery.urgent_masking, delivery.first_rate, regions.fleet_masking, regions.far_masking),
     *(regions.regions, deployed.deployed, deployed.large_config, deployed.small_gateway),
-    *(masked_wave.masked_wave, masked_wave.starved_wave),
-    *(growth.family_change, growth.growth, changes.scale_out),
+    *(masked_wave.masked_wave, masked_wave.native_wave, masked_wave.starved_wave),
+    *(growth.family_change, growth.growth, soaking.soaking, changes.scale_out),
     *(recovery.failover, recovery.handover, recovery.halt),
 ]
 OTHERS = [

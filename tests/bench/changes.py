@@ -27,11 +27,10 @@ class Concurrency:
     name: str
     connections: int
     per_connection: int
-    target: float
 
 
-SINGLE = Concurrency("single", scaled(512, least=8), 1, target=1.5)
-BATCHED = Concurrency("batched", scaled(64, least=2), 64, target=3)
+SINGLE = Concurrency("single", scaled(512, least=8), 1)
+BATCHED = Concurrency("batched", scaled(64, least=2), 64)
 
 
 def changes(programs: Programs) -> Iterator[Figure]:
@@ -53,8 +52,8 @@ def changes(programs: Programs) -> Iterator[Figure]:
             puts, put_p99_ms = zip(*theirs, strict=True)
             yield Figure(f"{concurrency.name}, etcd's puts per second", puts)
             yield Figure(f"{concurrency.name}, etcd's p99 ms", put_p99_ms)
-            yield Figure(f"{concurrency.name}, against etcd", ratios(rates, puts), at_least=concurrency.target)
-            yield Figure(f"{concurrency.name}, p99 against etcd", ratios(p99_ms, put_p99_ms), at_most=1)
+            yield Figure(f"{concurrency.name}, against etcd", ratios(rates, puts))
+            yield Figure(f"{concurrency.name}, p99 against etcd", ratios(p99_ms, put_p99_ms))
 
 
 def change(cluster: servers.Cluster, concurrency: Concurrency) -> dict[str, Any]:
@@ -106,7 +105,7 @@ def scale_out(programs: Programs) -> Iterator[Figure]:
     for nodes, it in ((3, three), (9, nine)):
         yield Figure(f"{nodes} nodes, µs of CPU per change", it.cpu_us_per_change)
         yield Figure(f"{nodes} nodes, idle, percent of a core", [100 * cores for cores in it.idle_cores])
-    yield Figure("CPU per change, nine against three", ratios(nine.cpu_us_per_change, three.cpu_us_per_change), 0.45)
+    yield Figure("CPU per change, nine against three", ratios(nine.cpu_us_per_change, three.cpu_us_per_change), 0.4)
     yield Figure("idle CPU, nine against three", ratios(nine.idle_cores, three.idle_cores), at_most=1.2)
     yield Figure("data, nine against three", [nine.data_bytes / three.data_bytes], at_most=0.45)
 

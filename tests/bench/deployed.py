@@ -9,7 +9,6 @@ import statistics
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from pathlib import Path
 
 from . import authoring, load, manifests, readings, servers
 from .figures import Figure, never, scaled
@@ -47,20 +46,21 @@ def three_signals(seed: int = 0) -> str:
 @contextlib.contextmanager
 def masked(programs: Programs, edge: servers.Edge, export_s: int = EXPORT_S) -> Iterator[servers.Cluster]:
     with servers.cluster(programs, INTERVAL, edge=edge) as cluster:
-        cluster.apply(manifests.STOCK_OVERLAY)
+        cluster.apply(manifests.slow_overlay(programs.overlay))
         cluster.cli("rollout", "start", manifests.STOCK_NAME, "--yes", "--wait")
         authoring.stabilise(cluster, family(three_signals(), export_s), ["agent"])
         yield cluster
 
 
 @contextlib.contextmanager
-def joining(server: servers.Listener, agents: int, per_s: int, *options: str) -> Iterator[None]:
+def joining(server: servers.Listener, agents: int, per_s: int, *options: str) -> Iterator[int]:
+    """Yields the load generator's process ID."""
     ramp_s = 1 + agents // per_s
     timing = (f"--interval={INTERVAL}", f"--ramp={ramp_s}s", "--apply-timeout=1s")
     others = (f"--server={url}" for url in server.opamp_urls[1:])
     with load.agents(server, *others, f"--roles=agent={agents}", "--pods=varied", *timing, *options) as process:
         time.sleep(ramp_s)
-        yield
+        yield process.pid
         # A clean shutdown of thousands of agents takes minutes.
         process.kill()
 
@@ -100,10 +100,10 @@ class Run:
         return Usage(*map(sum, edge)), Usage(*map(statistics.mean, nodes))
 
 
-def delivered(cluster: servers.Cluster) -> Path:
-    """A JSON object with the files that the family's agents get."""
+def delivered(cluster: servers.Cluster) -> dict[str, str]:
+    """The files that the family's agents get, by name."""
     files = cluster.call("FamilyService/GetFamily", name="all")["revision"]["roles"][0]["config"]
-    return cluster.programs.write("config.json", json.dumps({it.get("name", ""): it["body"] for it in files}))
+    return {it.get("name", ""): it["body"] for it in files}
 
 
 def deployed(programs: Programs) -> Iterator[Figure]:
@@ -132,8 +132,8 @@ def deployed(programs: Programs) -> Iterator[Figure]:
     yield Figure("steady CPU, wss against shared connections", [cores["wss"] / cores["shared, no TLS"]], at_most=1.25)
 
 
-def opamp_go(programs: Programs, config: Path, options: tuple[str, ...]) -> Usage | None:
-    with servers.opamp_go(programs, config) as server:
+def opamp_go(programs: Programs, config: dict[str, str], options: tuple[str, ...]) -> Usage | None:
+    with servers.opamp_go(programs, programs.write("config.json", json.dumps(config))) as server:
         run = Run(options=options, steady_s=SETTLE_S)
         return run.measure(server, [server.process.pid], server.converged)[0] if server else None
 
@@ -141,7 +141,6 @@ def opamp_go(programs: Programs, config: Path, options: tuple[str, ...]) -> Usag
 def large_config(programs: Programs) -> Iterator[Figure]:
     """Memory for each further wss agent with a 1 MB config, against an 8 KB one"""
     kib = []
-    # The load generator needs about 3 MB for each agent with the large config.
     run = Run(agents=scaled(3000, least=60), joins_per_s=50, steady_s=SETTLE_S)
     for name, config in (("1 MB", manifests.large_config(rule_bytes=880_000)), ("8 KB", manifests.large_config())):
         with servers.cluster(programs, INTERVAL, edge=servers.Edge(gateways=2, has_tls=True)) as cluster:

@@ -5,11 +5,17 @@ import random
 import re
 import textwrap
 
-from .programs import ROOT
+from .programs import OVERLAY_FILE, ROOT
 
 STOCK_NAME = "overlay/personal-data"
-# Older releases know neither `interval` nor `tolerance`. This one exports every minute.
-STOCK_OVERLAY = re.sub(r" *(tolerance|interval):.*\n", "", (ROOT / "deploy/overlays/personal-data.yaml").read_text())
+
+
+def slow_overlay(overlay: str) -> str:
+    """It exports every minute, unless a family says otherwise."""
+    return re.sub(r" *(tolerance|interval):.*\n", "", overlay)
+
+
+STOCK_OVERLAY = slow_overlay((ROOT / OVERLAY_FILE).read_text())
 
 HEAD = "---\napiVersion: muster/v1\n"
 
@@ -20,11 +26,6 @@ service: {pipelines: {logs: {receivers: [otlp], exporters: [debug]}}}
 """
 
 WORDS = "account billing card cart client device email invoice order payment region request session tenant user"
-
-
-def stock_overlay(export_s: int) -> str:
-    interval = "" if export_s == 60 else f"    interval: {export_s}s\n"
-    return STOCK_OVERLAY.replace("    patterns:\n", f"{interval}    patterns:\n")
 
 
 def plan(name: str, *waves: str) -> str:

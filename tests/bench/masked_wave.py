@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import math
 import os
 import signal
 import threading
@@ -9,12 +10,14 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from . import authoring, deployed, readings, servers
+from . import authoring, deployed, floor, readings, servers
 from .figures import Figure, never, scaled
-from .programs import PREVIOUS_RELEASE, Programs, wait_for
+from .programs import PREVIOUS_RELEASE, SHIPPED_EXPORT_S, Programs, wait_for
 
 JOINS_PER_S = 100
-STEADY_S = 60
+STEADY_S = scaled(60, least=20)
+# A generator has two connections for each agent, and must stay within a limit of 20,000 open files.
+AGENTS_PER_GENERATOR = 7500
 REFUSALS = [
     f'muster_gateway_refused_total{{reason="{it}"}}'
     for it in ("bytes", "reports", "queue", "unavailable", "overloaded")
@@ -23,16 +26,20 @@ REFUSALS = [
 
 @dataclass
 class Cost:
-    """All figures but `seconds` and `refused` are for each agent, and of all servers together."""
+    """All figures but `seconds` and `refused` are for each agent, and of all servers together unless named."""
 
     steady_cpu_us: float
+    steady_gateway_cpu_us: float
     steady_kib: float
+    generator_cpu_us: float
+    generator_kib: float
     seconds: float
     # It includes the steady load.
     cpu_ms: float
     gateway_cpu_ms: float
     entries: float
     refused: float
+    files: dict[str, str]
 
 
 def refused(cluster: servers.Cluster) -> float:
@@ -46,50 +53,61 @@ def log_entries(cluster: servers.Cluster) -> int:
 
 
 @contextlib.contextmanager
-def joined(cluster: servers.Cluster, agents: int) -> Iterator[None]:
-    """Two generators share the agents, so that each needs fewer file descriptors."""
+def joined(cluster: servers.Cluster, agents: int, *options: str) -> Iterator[list[int]]:
+    """Yields the process IDs of the generators that share the agents."""
+    count = max(2, math.ceil(agents / AGENTS_PER_GENERATOR))
+    shares = ((agents + it) // count for it in range(count))
     with contextlib.ExitStack() as stack:
-        for seed, share in ((3, agents // 2), (4, agents - agents // 2)):
-            stack.enter_context(deployed.joining(cluster, share, JOINS_PER_S, f"--seed={seed}", *deployed.WSS))
+        generators = [
+            stack.enter_context(deployed.joining(cluster, it, JOINS_PER_S, f"--seed={seed}", *deployed.WSS, *options))
+            for seed, it in enumerate(shares, 3)
+        ]
         wait_for("the fleet", lambda: authoring.converged_agents(cluster) >= agents, every_s=2)
-        yield
+        yield generators
 
 
 def roll_out(cluster: servers.Cluster, agents: int) -> None:
-    cluster.apply(deployed.family(deployed.three_signals(seed=1), cluster.programs.export_s))
+    cluster.apply(deployed.family(deployed.three_signals(seed=1), SHIPPED_EXPORT_S))
     options = ("--plan=canary-first", "--yes", f"--reach={agents}", "--wait", "--timeout=20m")
     cluster.cli("rollout", "start", "all", *options)
 
 
 def measure(programs: Programs, agents: int) -> Cost:
     edge = servers.Edge(gateways=2, has_tls=True)
-    with deployed.masked(programs, edge, programs.export_s) as cluster, joined(cluster, agents):
-        pids = cluster.pids("gateways", "nodes")
+    with deployed.masked(programs, edge, SHIPPED_EXPORT_S) as cluster, joined(cluster, agents) as generators:
+        pids, files = cluster.pids("gateways", "nodes"), deployed.delivered(cluster)
         probes = [readings.cpu(pid) for pid in pids]
 
-        time.sleep(deployed.SETTLE_S)
-        idle = [cpu() for cpu in probes]
-        time.sleep(STEADY_S)
+        # A collector's connection is kept from its second export on.
+        time.sleep(deployed.SETTLE_S + SHIPPED_EXPORT_S)
+        steady_us = [1e6 * it / agents for it in readings.cores([*pids, *generators], STEADY_S)]
         before = [cpu() for cpu in probes]
-        resident_kib = sum(map(readings.resident_kib, pids))
+        resident_kib, generator_kib = (sum(map(readings.resident_kib, it)) for it in (pids, generators))
 
         began, entries, refusals = time.monotonic(), log_entries(cluster), refused(cluster)
         roll_out(cluster, agents)
         cpu_ms = [1000 * (cpu() - start) / agents for cpu, start in zip(probes, before, strict=True)]
         return Cost(
-            steady_cpu_us=1e6 * (sum(before) - sum(idle)) / STEADY_S / agents,
+            steady_cpu_us=sum(steady_us[: len(pids)]),
+            steady_gateway_cpu_us=sum(steady_us[: edge.gateways]),
             steady_kib=resident_kib / agents,
+            generator_cpu_us=sum(steady_us[len(pids) :]),
+            generator_kib=generator_kib / agents,
             seconds=time.monotonic() - began,
             cpu_ms=sum(cpu_ms),
             gateway_cpu_ms=sum(cpu_ms[: edge.gateways]),
             entries=(log_entries(cluster) - entries) / agents,
             refused=refused(cluster) - refusals,
+            files=files,
         )
 
 
 def describe(name: str, cost: Cost, entries_max: float | None = None) -> Iterator[Figure]:
     yield Figure(f"{name}: steady, µs of CPU per agent and second", [cost.steady_cpu_us])
+    yield Figure(f"{name}: steady, the gateways' part", [cost.steady_gateway_cpu_us])
     yield Figure(f"{name}: steady, KiB per agent", [cost.steady_kib])
+    yield Figure(f"{name}: generator, µs of CPU per agent and second", [cost.generator_cpu_us])
+    yield Figure(f"{name}: generator, KiB per agent", [cost.generator_kib])
     yield Figure(f"{name}: rollout, seconds", [cost.seconds])
     yield Figure(f"{name}: rollout, ms of CPU per agent", [cost.cpu_ms])
     yield Figure(f"{name}: of that, the gateways", [cost.gateway_cpu_ms])
@@ -102,12 +120,37 @@ def masked_wave(programs: Programs) -> Iterator[Figure]:
     agents = scaled(10_000, least=60)
     own = measure(programs, agents)
     yield from describe("this build", own, entries_max=5)
-    previous = measure(programs.with_server_of(PREVIOUS_RELEASE), agents)
+    previous = measure(programs.of(PREVIOUS_RELEASE), agents)
     yield from describe(PREVIOUS_RELEASE, previous)
 
-    yield Figure("ratio of the rollouts' CPU", [own.cpu_ms / previous.cpu_ms], at_most=0.25)
-    yield Figure("ratio of steady CPU", [own.steady_cpu_us / previous.steady_cpu_us], at_most=1.5)
-    yield Figure("ratio of steady memory", [own.steady_kib / previous.steady_kib], at_most=2)
+    floor_us = floor.steady_cpu_us(programs, own.files, agents, 2 * JOINS_PER_S, STEADY_S)
+    yield Figure("the floor: steady, µs of CPU per agent and second", [floor_us])
+
+    yield Figure("steady CPU against the floor", [own.steady_cpu_us / floor_us], at_most=2.5)
+    yield Figure("ratio of steady CPU", [own.steady_cpu_us / previous.steady_cpu_us], at_most=0.35)
+    yield Figure("ratio of the rollouts' CPU", [own.cpu_ms / previous.cpu_ms], at_most=0.5)
+    yield Figure("ratio of steady memory", [own.steady_kib / previous.steady_kib], at_most=1.1)
+    yield Figure("ratio of the generators' CPU", [own.generator_cpu_us / previous.generator_cpu_us], at_most=0.35)
+    yield Figure("ratio of the generators' memory", [own.generator_kib / previous.generator_kib], at_most=0.15)
+
+
+def native_wave(programs: Programs) -> Iterator[Figure]:
+    """From a wave's opening to its last offer, for 10,000 wss pods that mask with the native engine"""
+    agents, edge = scaled(10_000, least=60), servers.Edge(gateways=2, has_tls=True)
+    with deployed.masked(programs, edge, SHIPPED_EXPORT_S) as cluster, joined(cluster, agents, "--distribution=muster"):
+        # The gate needs each canary's baseline.
+        time.sleep(2 * SHIPPED_EXPORT_S)
+        cluster.apply(deployed.family(deployed.three_signals(seed=1), SHIPPED_EXPORT_S))
+        cluster.cli("rollout", "start", "all", "--plan=canary-first", "--yes", f"--reach={agents}")
+
+        def last_wave(*buckets: str) -> int:
+            roles = cluster.call("RolloutService/GetRollout", id="all").get("roles", [])
+            return sum(int(wave["counts"][it]) for role in roles for wave in role["waves"][1:][-1:] for it in buckets)
+
+        wait_for("the last wave", lambda: last_wave("waiting") < last_wave("members"), every_s=0.2)
+        opened = time.monotonic()
+        wait_for("its last offer", lambda: not last_wave("waiting", "pendingPickup"), every_s=0.2)
+        yield Figure("seconds", [time.monotonic() - opened], at_most=10)
 
 
 @contextlib.contextmanager
@@ -168,7 +211,7 @@ def starved_wave(programs: Programs) -> Iterator[Figure]:
     """A wave of 3,000 masked wss pods and a gateway's kill -9, with all servers on half a core"""
     agents, edge = scaled(3000, least=60), servers.Edge(has_tls=True)
     with (
-        deployed.masked(programs, edge, programs.export_s) as cluster,
+        deployed.masked(programs, edge, SHIPPED_EXPORT_S) as cluster,
         joined(cluster, agents),
         half_a_core(cluster),
         worst_counts(cluster) as worst,

@@ -19,7 +19,10 @@ ROOT = Path(__file__).resolve().parents[2]
 PROFILE = os.environ.get("MUSTER_BENCH_PROFILE", "release")
 PACKAGES = ["-p", "muster", "-p", "muster-loadtest"]
 STOP_S = 120
-PREVIOUS_RELEASE = "a340e228"
+OVERLAY_FILE = "deploy/overlays/personal-data.yaml"
+PREVIOUS_RELEASE = "fe1f2a65"
+# The export interval in the shipped overlays and imports.
+SHIPPED_EXPORT_S = 10
 
 
 def run(*command: object, cwd: Path = ROOT, env: Mapping[str, str] = {}, quiet: bool = False) -> str:
@@ -89,14 +92,20 @@ class Programs:
             built = cargo("build", *PACKAGES)
         self.muster, self.loadtest = (Path(shutil.copy2(built[name], work)) for name in ("muster", "muster-loadtest"))
         self._names = itertools.count(1)
-        # The export interval in this release's overlays and imports.
-        self.export_s = 10
+        # As this release ships it.
+        self.overlay = (ROOT / OVERLAY_FILE).read_text()
 
     def with_server_of(self, commit: str) -> "Programs":
         """The same programs, but with an older commit's server in the same profile."""
         older = copy.copy(self)
         older.muster = Path(run(ROOT / "scripts/older", commit, PROFILE).strip())
-        older.export_s = 60
+        older.overlay = run("git", "show", f"{commit}:{OVERLAY_FILE}")
+        return older
+
+    def of(self, commit: str) -> "Programs":
+        """An older commit's server and load generator."""
+        older = self.with_server_of(commit)
+        older.loadtest = older.muster.with_name("muster-loadtest")
         return older
 
     def path(self, name: str) -> Path:

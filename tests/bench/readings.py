@@ -20,6 +20,14 @@ def cpu(pid: int) -> Probe:
     return lambda: time.clock_gettime(clock)
 
 
+def cores(pids: list[int], seconds: float) -> list[float]:
+    """Waits so long, and returns what each process has used."""
+    probes = [cpu(pid) for pid in pids]
+    began, before = time.monotonic(), [probe() for probe in probes]
+    time.sleep(seconds)
+    return [(probe() - start) / (time.monotonic() - began) for probe, start in zip(probes, before, strict=True)]
+
+
 def resident_kib(pid: int) -> int:
     return int(re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0])
 

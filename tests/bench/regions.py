@@ -6,7 +6,7 @@ from statistics import median
 from typing import Any
 
 from .figures import ROUNDS, Figure, scaled
-from .programs import PREVIOUS_RELEASE, Programs, run
+from .programs import PREVIOUS_RELEASE, SHIPPED_EXPORT_S, Programs, run
 
 FAMILIES = scaled(1000, least=3)
 
@@ -25,6 +25,10 @@ def regions(programs: Programs) -> Iterator[Figure]:
     yield Figure("agents list p99, alone, ms", [alone_ms])
     yield Figure("agents list p99, beside clients and consoles, ms", [loaded_ms])
     yield Figure("agents list p99, against alone", [loaded_ms / alone_ms], at_most=3)
+    previous = measure(programs.of(PREVIOUS_RELEASE), "api", FAMILIES, *readers)
+    previous_ms = previous["api_alone"]["agents list"]["p99_us"] / 1000
+    yield Figure(f"agents list p99, alone, {PREVIOUS_RELEASE}, ms", [previous_ms])
+    yield Figure(f"agents list p99, against {PREVIOUS_RELEASE}", [alone_ms / previous_ms], at_most=0.15)
     yield Figure("failed calls", [sum(it["errors"] for side in sides for it in side.values())], at_most=0)
 
 
@@ -37,16 +41,16 @@ def fleet_masking(programs: Programs) -> Iterator[Figure]:
     yield Figure("with the delay against without", [own / undelayed], at_most=1.2)
     yield Figure(f"{FAMILIES} families against two", [own / time_to_mask(programs, 2)], at_most=2)
 
-    previous = time_to_mask(programs.with_server_of(PREVIOUS_RELEASE), FAMILIES)
+    previous = time_to_mask(programs.of(PREVIOUS_RELEASE), FAMILIES)
     yield Figure(f"{PREVIOUS_RELEASE}, s", [previous])
-    yield Figure(f"against {PREVIOUS_RELEASE}", [own / previous], at_most=0.5)
+    yield Figure(f"against {PREVIOUS_RELEASE}", [own / previous], at_most=0.4)
 
 
 def far_masking(programs: Programs) -> Iterator[Figure]:
     """The time to mask 100 families without `telemetry` in a region that is 150 ms from the control leader"""
     families = scaled(100, least=3)
     layout = ("--far", "--without-telemetry", "--partitions=2", "--apply-timeout=30s", "--warm-up=10s")
-    releases = (("this build", programs, 1.2), (PREVIOUS_RELEASE, programs.with_server_of(PREVIOUS_RELEASE), None))
+    releases = (("this build", programs, 1.2), (PREVIOUS_RELEASE, programs.of(PREVIOUS_RELEASE), None))
     for name, release, target in releases:
         near = time_to_mask(release, families, *layout, "--round-trip=0ms")
         far = [time_to_mask(release, families, *layout) for _ in range(ROUNDS)]
@@ -61,5 +65,5 @@ def time_to_mask(programs: Programs, families: int, *options: str) -> float:
 
 def measure(programs: Programs, what: str, families: int, *options: str) -> Any:
     common = (f"--muster={programs.muster}", f"--measure={what}", f"--families={families}")
-    interval = f"--export-interval={programs.export_s}s"
+    interval = f"--export-interval={SHIPPED_EXPORT_S}s"
     return json.loads(run(programs.loadtest, "regions", *common, interval, *options))

@@ -198,12 +198,13 @@ def cluster(
 
 
 @contextlib.contextmanager
-def bare(programs: Programs, *options: object) -> Iterator[Listener]:
+def bare(programs: Programs, *options: object, has_tls: bool = False) -> Iterator[Listener]:
     address = free_address()
     command = [programs.loadtest, "bare-server", "--listen", address, *options]
+    command += [f"--tls-cert={programs.tls[0]}", f"--tls-key={programs.tls[1]}"] if has_tls else []
     with running(command, programs.path("bare.log")) as process:
         wait_until_listening(address)
-        yield Listener(programs, [f"http://{address}"], process)
+        yield Listener(programs, [f"{'https' if has_tls else 'http'}://{address}"], process)
 
 
 @contextlib.contextmanager
