@@ -13,7 +13,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// The longest that an export waits unread.
 pub const TICK: Duration = Duration::from_millis(25);
 
-/// One thread takes the exports of about 100,000 agents.
+/// Fewer threads make larger batches, and the other cores serve OpAMP.
 const CORES_PER_THREAD: usize = 4;
 
 thread_local! {
