@@ -101,11 +101,14 @@ fn invariants_hold_after_each_event_while_the_cluster_repairs_itself() {
     }
 }
 
-/// The agent's first config comes from a wave while another family claims it, and that wave's rollout is superseded.
+/// An agent's first config comes from a wave while another family claims it. If that rollout is rolled back, the agent
+/// gets its family's stable revision. If it is superseded first, the agent goes to the other family.
 #[test]
-fn an_agent_without_an_owner_goes_back_to_the_family_that_claimed_it() {
-    let report = run(Plan::with_repairs(500_178));
-    assert!(report.broken.is_none(), "{:?}", report.broken);
+fn invariants_hold_when_a_wave_gives_its_first_config_to_an_agent_that_another_family_claims() {
+    for seed in [500_964, 500_178] {
+        let report = run(Plan::with_repairs(seed));
+        assert!(report.broken.is_none(), "seed {seed}: {:?}", report.broken);
+    }
 }
 
 /// Too few rollouts of troubled worlds get that far.

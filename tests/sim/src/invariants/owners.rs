@@ -418,10 +418,9 @@ impl Agent {
             Way::Wave(_, doc) => {
                 said(gives(doc, grant.listed(doc)), "its wave is not open")?;
 
-                // Without this wave it would have joined the family that claims it, so a rollback sends it there.
+                // Without this wave it would have joined the family that claims it, so a rollback may send it there.
                 if let Some(other) = grant.claimant().filter(|it| *it != grant.to) {
-                    let had = (other.to_owned(), doc.opened);
-                    self.had.insert(grant.to.to_owned(), had);
+                    self.left.insert(grant.to.to_owned(), other.to_owned());
                 }
                 said(matches(grant.to, grant.label), "does not match")
             }
