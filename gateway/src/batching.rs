@@ -1,7 +1,7 @@
-//! A runtime that wakes on a tick, for connections whose clients do not wait for their answers.
+//! A runtime that wakes on a tick, for connections whose responses may be a little late.
 //!
-//! A collector's export takes less CPU than waking a thread for it and refilling that thread's caches. Here, all the
-//! exports of one tick share that cost.
+//! Waking a thread and refilling its caches is a large part of what one export costs. Here, all the exports of one tick
+//! share that cost.
 
 use std::cell::Cell;
 use std::io;

@@ -117,7 +117,7 @@ pub struct Preview {
 struct Inputs<'a> {
     cx: &'a Context,
     request: &'a api::PreviewRequest,
-    /// A copy, so that the control group is not locked while partitions are read and configs are parsed.
+    /// A snapshot, so that the control group is not locked while partitions are read and configs are parsed.
     documents: Arc<Documents>,
     revision: Arc<store::Revision>,
     roles: Vec<Role>,

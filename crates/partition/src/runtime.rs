@@ -58,7 +58,7 @@ impl Instant {
         period - Duration::from_nanos((self.0.as_nanos() % period.as_nanos()) as u64)
     }
 
-    /// The clock's first reading, if that is later.
+    /// The time `duration` earlier, but not before the clock's first reading.
     pub fn saturating_sub(self, duration: Duration) -> Instant {
         Instant(self.0.saturating_sub(duration))
     }

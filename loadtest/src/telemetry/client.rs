@@ -20,7 +20,7 @@ pub(crate) const GZIP_WINDOW_BITS: u8 = 16 + 15;
 const GZIP_FRAMING_BYTES: usize = 18;
 
 thread_local! {
-    /// Making a compressor costs as much as compressing an export.
+    /// It is reused, because a new compressor allocates and clears large tables.
     static COMPRESSOR: RefCell<Deflate> = RefCell::new(Deflate::new(GZIP_LEVEL, true, GZIP_WINDOW_BITS));
 }
 

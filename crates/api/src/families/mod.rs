@@ -210,7 +210,7 @@ impl FamilyService for Api {
     ) -> Reply<api::DiffRevisionsResponse> {
         self.require(&request, Act::Read)?;
         let _permit = heavy::DIFFS.acquire(&self.caller(&request)?).await;
-        // A copy, so that the control group is not locked while the diff runs.
+        // A snapshot, so that the control group is not locked while the diff runs.
         let documents = self.node.control.shared();
         let hidden = Api::hidden(&request);
         let diff = heavy::run(|| revision_diff(&documents, request.get_ref(), hidden));

@@ -99,7 +99,7 @@ fn observe(
 ) -> Result<(store::Certificate, Vec<store::CertificateLines>), Fatal> {
     let (mut lines, mut groups) = (Vec::new(), vec![position(&*cx.control_ledger)?]);
     let mut roles = Vec::new();
-    // One copy, so that an overlay's lines and its families' hashes agree.
+    // One snapshot, so that an overlay's lines and its families' hashes agree.
     let documents = rollout.overlay.as_ref().map(|_| cx.control.shared());
     let is_secret = otelconfig::add::secret::is_qualified(&rollout.family);
     let replies = match &documents {

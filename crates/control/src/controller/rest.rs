@@ -24,7 +24,7 @@ const REST_MAX: Duration = Duration::from_secs(10);
 /// No rest depends on older activity.
 const ACTIVITY_KEPT: Duration = Duration::from_secs(20);
 
-/// Up to this many open rollouts, observing them all costs as little as asking for activity.
+/// With up to this many open rollouts, none rests, because observing them all costs little.
 pub(super) const FEW: usize = 8;
 
 #[derive(Clone, Copy)]

@@ -153,7 +153,7 @@ impl RolloutAccount {
         }
     }
 
-    /// Whether it is whole, and only activity of the rollout's own members can change it.
+    /// Whether every partition responded, no offer waits for a backlog, and no sender has trouble.
     pub fn is_settled(&self) -> bool {
         !self.is_partial && self.draining.is_empty() && self.senders.is_empty()
     }

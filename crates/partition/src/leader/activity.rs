@@ -13,10 +13,10 @@ const KEPT_MS: u64 = 60_000;
 
 #[derive(Default)]
 pub(super) struct Activity {
-    /// In the log of changed agents, which is read only when somebody asks.
+    /// How far [`Partition::activity`] has read the log of changed agents.
     position: Option<u64>,
     families: HashMap<String, u64>,
-    /// Of activity that may concern any family.
+    /// The time of the latest activity that may concern any family.
     general_ms: Option<u64>,
 }
 
@@ -24,7 +24,7 @@ pub(super) struct Activity {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct RecentActivity {
     pub families: Vec<(String, u64)>,
-    /// Of activity that may concern any family.
+    /// The age of the latest activity that may concern any family.
     pub general: Option<u64>,
 }
 
