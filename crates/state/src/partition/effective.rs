@@ -13,7 +13,7 @@
 //!
 //! | Limit | Value |
 //! |---|---|
-//! | Templates of one shard | 8 MiB. Those that have matched no second agent can displace only half of the others |
+//! | Templates of one shard | 8 MiB, compressed. Those that have matched no second agent can displace only half of the others |
 //! | Templates for one role, set of sections and number of lines | 16 |
 //! | Size of a template | 512 KiB |
 //! | Holes in a template | 64 |
@@ -22,6 +22,7 @@
 //!
 //! For searches, each node parses a distinct body once, and remembers up to 32,768 of them, or 256 MiB as reported.
 
+mod compressed;
 mod learned;
 mod own_texts;
 mod reader;

@@ -11,6 +11,7 @@ use otelconfig::read::sharing::{Scalar, names_the_host};
 use otelconfig::value::{Path, Segment, Value};
 use primitives::digest::Digest;
 
+use super::compressed::Compressed;
 use super::{Reporter, words};
 use crate::partition::body::{self, PLACEHOLDER};
 
@@ -23,7 +24,7 @@ pub(super) struct Template {
     /// Covers the text outside the holes.
     pub id: Digest,
     /// One report, with its secrets. It never leaves memory.
-    text: Arc<str>,
+    report: Compressed,
     /// In order.
     holes: Vec<Range<usize>>,
     scalars: Vec<Pattern>,
@@ -53,16 +54,20 @@ pub(super) struct Filled {
 impl Template {
     /// A template without holes, from which others can be made.
     pub fn of(text: &str, id: Digest) -> Option<Self> {
-        (!text.contains(MARKER)).then(|| Template {
+        if text.contains(MARKER) {
+            return None;
+        }
+
+        Some(Template {
             id,
-            text: text.into(),
+            report: Compressed::of(text)?,
             holes: vec![],
             scalars: vec![],
         })
     }
 
     pub fn bytes(&self) -> usize {
-        self.text.len()
+        self.report.bytes()
     }
 
     pub fn holes(&self) -> usize {
@@ -71,7 +76,7 @@ impl Template {
 
     /// The holes that this template needs to match `text` too. `None` if it has all of them, or cannot have them.
     pub fn holes_for(&self, text: &str) -> Option<Vec<Range<usize>>> {
-        let mut holes = words::differences(&self.text, text, HOLES_MAX)?;
+        let mut holes = words::differences(&self.report.text()?, text, HOLES_MAX)?;
         holes.extend(self.holes.iter().cloned());
         holes.sort_by_key(|it| (it.start, it.end));
         holes.dedup();
@@ -81,8 +86,8 @@ impl Template {
 
     /// Parses the text with a marker in each hole. `None` unless all of them end up in settings that can be read alone.
     pub fn with_holes(&self, holes: Vec<Range<usize>>) -> Option<Self> {
-        let mut marked = String::new();
-        for (at, piece) in pieces(&self.text, &holes).enumerate() {
+        let (mut marked, report) = (String::new(), self.report.text()?);
+        for (at, piece) in pieces(&report, &holes).enumerate() {
             marked.extend([piece, &marker(at)]);
         }
         marked.truncate(marked.len() - marker(holes.len()).len());
@@ -103,7 +108,7 @@ impl Template {
         let count: usize = scalars.iter().map(|it| it.parts.len()).sum();
         ((0..holes.len()).all(is_found) && count <= 2 * HOLES_MAX).then(|| Template {
             id: Digest::of("muster.template.v1", &[marked.as_bytes()]),
-            text: self.text.clone(),
+            report: self.report.clone(),
             holes,
             scalars,
         })
@@ -112,7 +117,8 @@ impl Template {
     /// The words in the holes. `None` if the text differs anywhere else.
     pub fn words<'t>(&self, text: &'t str) -> Option<Vec<&'t str>> {
         let (mut rest, mut found) = (text, Vec::with_capacity(self.holes.len()));
-        for piece in pieces(&self.text, &self.holes) {
+        let report = self.report.text()?;
+        for piece in pieces(&report, &self.holes) {
             rest = rest.strip_prefix(piece)?;
             if found.len() < self.holes.len() {
                 let word = words::first(rest.as_bytes())?;
@@ -190,7 +196,8 @@ impl Template {
             return Some(text.into());
         }
         let hole = pattern.holes().next().filter(|it| words[*it] == text)?;
-        let before = &self.text[..self.holes[hole].start];
+        let report = self.report.text()?;
+        let before = &report[..self.holes[hole].start];
         if [": \"", ": '", "- \"", "- '"]
             .iter()
             .any(|it| before.ends_with(it))

@@ -14,7 +14,7 @@ use proto::uid::Uid;
 use super::Reporter;
 use super::template::Template;
 
-/// Of the texts of all templates.
+/// Of the compressed texts of all templates.
 pub(super) const BYTES_MAX: usize = 8 << 20;
 /// A larger report is always parsed, and a smaller template counts as the minimum.
 const TEMPLATE_BYTES_MAX: usize = 512 << 10;
@@ -174,5 +174,27 @@ impl Templates {
     #[cfg(test)]
     pub(super) fn bytes(&self) -> usize {
         self.entries.iter().map(|it| it.template.bytes()).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_long_first_reports_of_a_hundred_roles_wait_for_their_second_pods() {
+        let statements = "- replace_pattern(body)\n".repeat(8_000);
+        let report = |pod: &str| format!("pod: {pod}\nstatements:\n{statements}");
+
+        let mut templates = Templates::default();
+        for role in 1..=100 {
+            let kind = Digest::from_bytes([role; 32]);
+            let agent = Uid::from_wire(&[role; 16]).unwrap();
+            templates.learn(&report("first"), kind, &Origin { agent, kind });
+        }
+
+        assert_eq!(templates.entries.len(), 100);
+        let holes = templates.entries[0].template.holes_for(&report("second"));
+        assert_eq!(holes.unwrap().len(), 1);
     }
 }

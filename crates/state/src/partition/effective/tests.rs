@@ -223,7 +223,9 @@ fn agents_with_ever_new_shapes_neither_evict_a_proven_template_nor_exceed_the_bo
     for number in 1..5 {
         store.report(number, &pod(number));
     }
-    let padding = format!("# {}\n", "x".repeat(400_000));
+    // Templates are kept compressed, and digests hardly compress.
+    let digests = (0..7_800_u32).map(|it| Digest::of("padding", &[&it.to_be_bytes()]).to_hex());
+    let padding = format!("# {}\n", String::from_iter(digests));
     for round in 0..400 {
         // One agent and many, with the pods' number of lines and with others.
         let agent = if round % 2 == 0 { 1000 } else { 1000 + round };
