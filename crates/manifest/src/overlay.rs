@@ -59,7 +59,7 @@ pub fn overlay_manifest(documents: &Documents, name: &str, version: u64) -> Opti
 
 fn components(config: &str) -> Result<Value, String> {
     match proto::yaml::parse(config).map_err(|error| format!("is not valid YAML: {error}"))? {
-        Value::Map(sections) => Ok(Value::Map(otelconfig::read::merge::expand(&sections))),
+        Value::Map(sections) => Ok(Value::Map(otelconfig::read::merge::into_expanded(sections))),
         other => Err(format!("is {}: expected a map of components", other.kind())),
     }
 }

@@ -1,21 +1,23 @@
 //! A bounded cache for the results of a pure function.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::digest::Digest;
 
-/// Results by the digest of their input. When it is full, the least recently used ones are evicted.
-pub struct Memo<T> {
+/// Results by their input, or by its digest. When it is full, the least recently used ones are evicted.
+pub struct Memo<T, K = Digest> {
     weight_max: usize,
-    state: Mutex<State<T>>,
+    state: Mutex<State<T, K>>,
 }
 
-struct State<T> {
-    entries: BTreeMap<Digest, Entry<T>>,
+struct State<T, K> {
+    entries: BTreeMap<K, Entry<T>>,
     /// The keys by [`Entry::used`], so the first is the next to be evicted.
-    by_use: BTreeMap<u64, Digest>,
+    by_use: BTreeMap<u64, K>,
     uses: u64,
     weight: usize,
 }
@@ -27,7 +29,7 @@ struct Entry<T> {
     used: u64,
 }
 
-impl<T: Clone> Memo<T> {
+impl<T: Clone, K: Ord + Clone> Memo<T, K> {
     /// `weight_max` is in the unit of the entries' weights, such as bytes or entries. An entry that is heavier stays
     /// until the next one is added.
     pub const fn new(weight_max: usize) -> Self {
@@ -42,18 +44,21 @@ impl<T: Clone> Memo<T> {
         }
     }
 
-    pub fn get(&self, key: &Digest) -> Option<T> {
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<T>
+    where
+        K: Borrow<Q>,
+    {
         let state = &mut *self.state.lock();
         let entry = state.entries.get_mut(key)?;
 
         state.uses += 1;
-        state.by_use.remove(&entry.used);
-        state.by_use.insert(state.uses, *key);
+        let key = state.by_use.remove(&entry.used)?;
+        state.by_use.insert(state.uses, key);
         entry.used = state.uses;
         Some(entry.value.clone())
     }
 
-    pub fn insert(&self, key: Digest, weight: usize, value: T) {
+    pub fn insert(&self, key: K, weight: usize, value: T) {
         let state = &mut *self.state.lock();
         state.remove(&key);
         while state.weight + weight > self.weight_max
@@ -65,7 +70,7 @@ impl<T: Clone> Memo<T> {
         state.uses += 1;
         state.weight += weight;
         let used = state.uses;
-        state.by_use.insert(used, key);
+        state.by_use.insert(used, key.clone());
         state.entries.insert(
             key,
             Entry {
@@ -77,7 +82,7 @@ impl<T: Clone> Memo<T> {
     }
 
     /// `compute` runs without the lock, so two threads may both run it.
-    pub fn get_or(&self, key: Digest, weight: usize, compute: impl FnOnce() -> T) -> T {
+    pub fn get_or(&self, key: K, weight: usize, compute: impl FnOnce() -> T) -> T {
         self.get(&key).unwrap_or_else(|| {
             let value = compute();
             self.insert(key, weight, value.clone());
@@ -86,11 +91,7 @@ impl<T: Clone> Memo<T> {
     }
 
     /// Like [`Memo::get_or`], but `compute` also returns the weight, and can fail. A failure is not remembered.
-    pub fn try_get_or(
-        &self,
-        key: Digest,
-        compute: impl FnOnce() -> Option<(T, usize)>,
-    ) -> Option<T> {
+    pub fn try_get_or(&self, key: K, compute: impl FnOnce() -> Option<(T, usize)>) -> Option<T> {
         self.get(&key).or_else(|| {
             let (value, weight) = compute()?;
             self.insert(key, weight, value.clone());
@@ -99,8 +100,19 @@ impl<T: Clone> Memo<T> {
     }
 }
 
-impl<T> State<T> {
-    fn remove(&mut self, key: &Digest) {
+impl<T: Clone> Memo<T, Arc<str>> {
+    /// As [`Memo::get_or`], weighted by the text's bytes. Comparing a long text takes a fraction of the time of hashing it.
+    pub fn of_text(&self, text: &str, compute: impl FnOnce(&str) -> T) -> T {
+        self.get(text).unwrap_or_else(|| {
+            let value = compute(text);
+            self.insert(text.into(), text.len(), value.clone());
+            value
+        })
+    }
+}
+
+impl<T, K: Ord> State<T, K> {
+    fn remove(&mut self, key: &K) {
         if let Some(entry) = self.entries.remove(key) {
             self.by_use.remove(&entry.used);
             self.weight -= entry.weight;
@@ -139,6 +151,17 @@ mod tests {
         memo.insert(key(5), 4, 5);
         let kept = [1, 2, 3, 4, 5].map(|it| memo.get(&key(it)).is_some());
         assert_eq!(kept, [true, false, false, true, true]);
+    }
+
+    #[test]
+    fn texts_are_told_apart_and_weigh_their_bytes() {
+        let memo = Memo::new(8);
+        assert_eq!(memo.of_text("abcd", |_| 1), 1);
+        assert_eq!(memo.of_text("abce", |_| 2), 2);
+        assert_eq!(memo.of_text("abcd", |_| 3), 1);
+
+        memo.of_text("x", |_| 4);
+        assert_eq!([memo.get("abcd"), memo.get("abce")], [Some(1), None]);
     }
 
     #[test]

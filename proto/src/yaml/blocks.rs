@@ -19,8 +19,10 @@ const BLOCK_BYTES_MIN: usize = 128;
 const BYTES_PER_NODE_MIN: usize = 8;
 const PLACEHOLDER: &str = "muster-block-";
 
-/// Keys with their values, weighted by the size of their text.
-static BLOCKS: Memo<Option<Arc<(String, Value)>>> = Memo::new(4 << 20);
+/// A key with its value.
+type Entry = Arc<(String, Value)>;
+
+static BLOCKS: Memo<Option<Entry>, Arc<str>> = Memo::new(4 << 20);
 
 struct Block<'t> {
     section: &'t str,
@@ -41,11 +43,10 @@ pub(super) fn parse(text: &str, limits: Limits) -> Option<Value> {
     } in blocks(text)
     {
         let block = &text[bytes.clone()];
-        let hash = Digest::of("muster.yaml.block.v1", &[block.as_bytes()]);
-        let Some(entry) = BLOCKS.get_or(hash, block.len(), || parse_block(block)) else {
+        let Some(entry) = BLOCKS.of_text(block, parse_block) else {
             continue;
         };
-        let placeholder = format!("{PLACEHOLDER}{hash}");
+        let placeholder = format!("{PLACEHOLDER}{}", entries.len());
         rest.push_str(&text[copied..bytes.start]);
         // This is a list only in a block mapping, and not inside quotes or braces.
         writeln!(rest, "{indent}{placeholder}:\n{indent}- 0").ok()?;
@@ -112,7 +113,7 @@ fn may_reach_into_blocks(text: &str) -> bool {
             .any(|it| it.trim_start_matches('\u{feff}').starts_with('%'))
 }
 
-fn parse_block(block: &str) -> Option<Arc<(String, Value)>> {
+fn parse_block(block: &str) -> Option<Entry> {
     let mut options = options(Limits {
         nodes: block.len() / BYTES_PER_NODE_MIN,
         ..STORED

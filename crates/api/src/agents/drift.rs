@@ -193,7 +193,7 @@ fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
         Some((file.name.clone(), value))
     };
     let files: Option<BTreeMap<String, Value>> = effective.iter().map(parse).collect();
-    otelconfig::read::merge::merge(&files?).ok()
+    otelconfig::read::merge::into_merged(files?).ok()
 }
 
 /// A one-line summary, without the `kind: ` prefix.

@@ -501,7 +501,7 @@ impl<'a> Comparer<'a> {
             let name = resource_key(&parsed).unwrap_or_else(|| format!("{i:04}"));
             files.insert(name, parsed);
         }
-        Ok(otelconfig::read::merge::merge(&files).ok())
+        Ok(otelconfig::read::merge::into_merged(files).ok())
     }
 
     /// `None` if the revision is no longer stored.

@@ -1,6 +1,7 @@
 //! Composes overlays into a family's roles.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use otelconfig::add::addon::{self, Addon, File, Follows};
 use otelconfig::add::overlay::signals;
@@ -332,8 +333,7 @@ fn add_file<'o>(
     let mut intervals_ms = Vec::new();
     let base = durability::with_authored_components(config, authored.clone());
     for overlay in overlays {
-        let components = &components(&overlay.config).unwrap_or_default();
-        let next = overlay::compose(&base, generated.clone(), overlay, components);
+        let next = overlay::compose(&base, generated.clone(), overlay, &components_of(overlay));
         let next = next.map_err(|cause| (*overlay, cause))?;
         if next != generated {
             names.push(overlay.name.as_str());
@@ -375,6 +375,14 @@ fn add_file<'o>(
     overlay::verify(&authored, &generated, &merged).map_err(|cause| (*first, cause))
 }
 
+/// Every role of every family gets the same ones.
+fn components_of(overlay: &Overlay) -> Arc<Value> {
+    static COMPONENTS: Memo<Arc<Value>, Arc<str>> = Memo::new(2 << 20);
+    COMPONENTS.of_text(&overlay.config, |it| {
+        Arc::new(components(it).unwrap_or_default())
+    })
+}
+
 /// Leaves masking out of the pipelines that get only masked records, and add no text to them.
 fn mask_once(generated: &mut Map, authored: &Map, overlays: &[&Overlay], has_local_files: bool) {
     let masking = overlays.iter().filter(|it| it.masking().is_some());
@@ -394,7 +402,7 @@ fn trim_signals(generated: &mut Map, authored: &Map, overlays: &[&Overlay]) {
         .filter(|it| it.sensitive.is_some() && it.config.starts_with(signals::TRIMMED));
     for overlay in trimmed {
         let whole = Value::Map(otelconfig::read::merge::over(authored.clone(), generated));
-        let components = components(&overlay.config).unwrap_or_default();
+        let components = components_of(overlay);
         for id in Config::of(&components).defined(Kind::Processor) {
             signals::trim_file(generated, &whole, id);
         }

@@ -36,15 +36,26 @@ pub enum Error {
 ///
 /// [`Error::NotAMap`] for the first body, in merge order, whose root is neither a map nor empty.
 pub fn merge(bodies: &BTreeMap<String, Value>) -> Result<Value, Error> {
-    if let Some(specs) = crate::read::bridge::specs(bodies) {
+    into_merged(bodies.clone())
+}
+
+/// As [`merge`], without a copy of the bodies.
+///
+/// # Errors
+///
+/// Those of [`merge`].
+pub fn into_merged(mut bodies: BTreeMap<String, Value>) -> Result<Value, Error> {
+    if let Some(specs) = crate::read::bridge::specs(&bodies) {
         return Ok(specs);
     }
+
+    let names = Vec::from_iter(bodies.keys().cloned());
     let mut merged = Map::new();
-    for name in order(bodies.keys().map(String::as_str)) {
-        match &bodies[name] {
+    for name in order(names.iter().map(String::as_str)) {
+        match bodies.remove(name).unwrap_or_default() {
             _ if name == CLEARING_FILE => {}
             Value::Null => {}
-            Value::Map(body) => merged = merge_into(merged, expand(body)),
+            Value::Map(body) => merged = merge_into(merged, into_expanded(body)),
             other => {
                 return Err(Error::NotAMap {
                     name: name.to_owned(),
@@ -70,6 +81,19 @@ pub fn in_effect<T>(
 /// The body with its `::` keys written as nested maps.
 pub fn expand(body: &Map) -> Map {
     expand_within(body, EXPANDED_DEPTH_MAX)
+}
+
+/// As [`expand`]. Most bodies have no such keys, and are not copied.
+pub fn into_expanded(body: Map) -> Map {
+    match may_have_paths(&body) {
+        true => expand(&body),
+        false => body,
+    }
+}
+
+fn may_have_paths(map: &Map) -> bool {
+    map.iter()
+        .any(|(key, value)| key.contains(':') || value.as_map().is_some_and(may_have_paths))
 }
 
 /// The merged bodies as the Supervisor writes them for its collector: only top-level `::` keys are split.
@@ -179,6 +203,18 @@ mod tests {
             .into_iter()
             .map(|(name, body)| (name.to_owned(), body))
             .collect()
+    }
+
+    #[test]
+    fn a_path_is_expanded_at_any_depth_of_an_owned_body() {
+        let nested = |inner: Value| Map::from_iter([("a".to_owned(), inner)]);
+        let expanded = nested(map([("b", map([("c", Value::Null)]))]));
+
+        assert_eq!(
+            into_expanded(nested(map([("b::c", Value::Null)]))),
+            expanded
+        );
+        assert_eq!(into_expanded(expanded.clone()), expanded);
     }
 
     #[test]

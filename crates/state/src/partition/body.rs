@@ -200,7 +200,7 @@ pub fn merged(
         );
         Some((file.name.clone(), proto::yaml::parse(&text).ok()?))
     });
-    otelconfig::read::merge::merge(&files.collect::<Option<_>>()?).ok()
+    otelconfig::read::merge::into_merged(files.collect::<Option<_>>()?).ok()
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<Arc<De
 
 /// The config map as one document, as a supervisor merges it.
 pub fn merged_config(config: &ConfigMap) -> Option<Value> {
-    otelconfig::read::merge::merge(&parsed(config)?).ok()
+    otelconfig::read::merge::into_merged(parsed(config)?).ok()
 }
 
 /// What `new` removes from `old` and a local file can bring back. No host has a copy of Muster's generated files.

@@ -64,5 +64,5 @@ pub(super) fn document(map: &AgentConfigMap) -> Option<Value> {
             parsed.insert(name.clone(), body);
         }
     }
-    Some(otelconfig::read::merge::merge(&parsed).unwrap_or_default())
+    Some(otelconfig::read::merge::into_merged(parsed).unwrap_or_default())
 }
