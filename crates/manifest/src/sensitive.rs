@@ -3,12 +3,16 @@
 mod pattern;
 mod rules;
 
+use std::sync::Arc;
+
 use otelconfig::add::overlay::Overlay;
 use otelconfig::add::sensitive::{
     self, DEFAULT_RELEASE, FIRST_RELEASE, PATTERNS_MAX, Pattern, Sensitive,
 };
 use otelconfig::family::check_name;
 use otelconfig::value::{Map, Value};
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use primitives::selector::Version;
 
 use super::fields::{given, map, shown, text, texts};
@@ -221,11 +225,28 @@ pub fn keep_generated(overlay: &mut Overlay, stored: &Overlay) {
 
 /// `None` if this release would generate the same from the overlay's patterns.
 pub fn why_outdated(overlay: &Overlay) -> Option<&'static str> {
-    let (mut current, mut written) = (overlay.clone(), overlay.sensitive.clone()?);
-    written.native_config.clear();
-    generate(&mut current, written, overlay.min_version.clone()?);
-    let is_current = current == *overlay || differs_only_in_counter(&current, overlay);
+    let current = regenerated(overlay)?;
+    let is_current = *current == *overlay || differs_only_in_counter(&current, overlay);
     (!is_current).then(|| overlay.reason_to_refresh())
+}
+
+/// Remembers the result, because every status and certificate asks, and generating takes over 10 ms.
+fn regenerated(overlay: &Overlay) -> Option<Arc<Overlay>> {
+    static CURRENT: Memo<Arc<Overlay>> = Memo::new(32);
+
+    let (mut written, oldest) = (overlay.sensitive.clone()?, overlay.min_version.clone()?);
+    written.native_config.clear();
+    let mut current = Overlay {
+        config: String::new(),
+        sensitive: Some(written.clone()),
+        ..overlay.clone()
+    };
+
+    let key = Digest::of("muster.generated.v1", &[format!("{current:?}").as_bytes()]);
+    Some(CURRENT.get_or(key, 1, || {
+        generate(&mut current, written, oldest);
+        Arc::new(current)
+    }))
 }
 
 /// The counter also changes with the stock engine's statements, which is no reason to refresh an overlay that has none.

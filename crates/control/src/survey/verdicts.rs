@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use otelconfig::add::overlay::Overlay;
 use otelconfig::judge::gaps::{Demand, Verdict};
 use otelconfig::value::Value;
 use partition::Partition;
@@ -49,14 +50,22 @@ impl Verdicts {
     }
 }
 
-/// No verdict depends on an overlay's version number or exceptions, so a new exception must not parse every config again.
-fn without_versions(demand: &Demand) -> Demand {
+/// What verdicts depend on. That is not an overlay's version number or exceptions, so a new exception parses no config again.
+///
+/// An overlay's config is replaced by its digest, because escaping it for `Debug` would take a millisecond.
+fn essence(demand: &Demand) -> Demand {
+    let reduce = |overlay: &mut Overlay| {
+        overlay.exceptions.clear();
+        overlay.config = Digest::of("muster.demand.v1", &[overlay.config.as_bytes()]).to_hex();
+    };
+
     let mut demand = demand.clone();
     match &mut demand {
-        Demand::Counter(overlay) => overlay.exceptions.clear(),
+        Demand::Counter(overlay) => reduce(overlay),
         Demand::Overlay(versions) => {
             for version in versions.iter_mut() {
-                (version.number, version.overlay.exceptions) = (0, vec![]);
+                reduce(&mut version.overlay);
+                version.number = 0;
                 version.overlay.tolerance_ppm = 0;
                 version.overlay.may_drop.clear();
             }
@@ -69,10 +78,7 @@ fn without_versions(demand: &Demand) -> Demand {
 
 impl<'a> Judge<'a> {
     pub(crate) fn new(demands: Vec<&'a Demand>) -> Self {
-        let text = format!(
-            "{:?}",
-            Vec::from_iter(demands.iter().map(|it| without_versions(it)))
-        );
+        let text = format!("{:?}", Vec::from_iter(demands.iter().map(|it| essence(it))));
         Judge::with_digest(demands, Digest::of("muster.demands.v1", &[text.as_bytes()]))
     }
 
