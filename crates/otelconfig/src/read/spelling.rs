@@ -6,7 +6,7 @@ const SECOND: i128 = 1_000_000_000;
 
 /// Whether the text contains a `${…}` that the collector resolves. `$${…}` is an escape.
 pub(crate) fn has_reference(text: &str) -> bool {
-    text.split("$$").any(|part| part.contains("${"))
+    text.contains("${") && text.split("$$").any(|part| part.contains("${"))
 }
 
 /// Whether the value is a string with a reference. It can resolve to any shape.

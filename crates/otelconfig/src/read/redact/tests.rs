@@ -633,3 +633,14 @@ fn the_shortcut_for_addresses_agrees_with_the_rules() {
         assert_eq!(pass(text, Class::Plain), text);
     }
 }
+
+#[test]
+fn a_long_line_is_redacted_alike_each_time() {
+    let clean = format!("note: {}\n", "many plain words ".repeat(12));
+    let secret = format!("{} password={PLANTED}\n", clean.trim_end());
+
+    for _ in 0..2 {
+        assert_eq!(redact_text(&clean), clean);
+        assert!(!redact_text(&secret).contains(PLANTED));
+    }
+}

@@ -3,11 +3,17 @@
 //! Line by line, by shape and by `key: value` and `key=value`. What spans lines is followed where YAML and PEM make it
 //! plain: block scalars and lists under a secret key, and private keys, also when the text begins inside one.
 
+use primitives::digest::Digest;
+use primitives::memo::Memo;
+
 use super::keys::{self, Class};
 use super::{REDACTED, hide, pairs, rules, settle, shapes, statement};
 
 /// No rule takes a word of so few letters for a secret.
 const PLAIN_WORD_MAX: usize = 14;
+
+/// A shorter line is searched about as quickly as it is looked up.
+const REMEMBERED_BYTES_MIN: usize = 128;
 
 /// The text without its secrets. Idempotent; a hidden block becomes one line.
 pub fn redact_text(text: &str) -> String {
@@ -87,7 +93,26 @@ fn without_cut_key(text: &str) -> std::borrow::Cow<'_, str> {
     })
 }
 
+/// Remembers which long lines have no secrets, because masking puts the same statements in every config.
 fn redact_line(line: &str) -> String {
+    static CLEAN: Memo<()> = Memo::new(8_192);
+    if line.len() < REMEMBERED_BYTES_MIN {
+        return search_line(line);
+    }
+
+    let key = Digest::of("muster.line.v1", &[line.as_bytes()]);
+    if CLEAN.get(&key).is_some() {
+        return line.to_owned();
+    }
+
+    let redacted = search_line(line);
+    if redacted == line {
+        CLEAN.insert(key, 1, ());
+    }
+    redacted
+}
+
+fn search_line(line: &str) -> String {
     let item = line.trim_start_matches([' ', '\t', '-', '\'']);
     if statement::is_rule(item)
         && let Some(redacted) = rules::statement_pass(item)
