@@ -97,11 +97,11 @@ impl FromStr for Uid {
     type Err = UidError;
 
     fn from_str(text: &str) -> Result<Self, UidError> {
-        let digits: String = text.chars().filter(|c| *c != '-').collect();
-        let bytes = hex::decode(&digits).map_err(|_| UidError::Text(text.to_owned()))?;
-        if bytes.len() != 16 {
-            return Err(UidError::Text(text.to_owned()));
-        }
+        let mut digits = text.as_bytes().to_vec();
+        digits.retain(|it| *it != b'-');
+
+        let mut bytes = [0; 16];
+        hex::decode_to_slice(digits, &mut bytes).map_err(|_| UidError::Text(text.to_owned()))?;
         Uid::from_wire(&bytes)
     }
 }

@@ -355,8 +355,13 @@ impl Components {
         let mut all_rejected = 0.0;
         let mut slots = Vec::with_capacity(counters.len());
         let mut streams = Vec::with_capacity(counters.len());
-        for now in &counters {
-            let before = self.slot(&now.key);
+        let has_same_keys = (self.layout.as_ref())
+            .is_some_and(|keys| keys.iter().eq(counters.iter().map(|it| &it.key)));
+        for (at, now) in counters.iter().enumerate() {
+            let before = match has_same_keys {
+                true => self.slots.get(at),
+                false => self.slot(&now.key),
+            };
             let (mut slot, counts) = self.advance(before, now, period);
 
             let [passed, other] = counts.map(|count| count as f64 / period.seconds);
@@ -378,9 +383,8 @@ impl Components {
         self.update_protocols(&counters, period);
         self.advance_clock(period);
 
-        let keys: Vec<Key> = counters.into_iter().map(|counters| counters.key).collect();
-        if self.layout.as_deref() != Some(&keys) {
-            self.layout = layouts.intern(keys);
+        if !has_same_keys {
+            self.layout = layouts.intern(counters.into_iter().map(|it| it.key).collect());
         }
         self.omitted = omitted;
         overwrite(&mut self.slots, &slots);

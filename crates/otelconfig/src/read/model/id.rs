@@ -3,6 +3,7 @@
 //! Upstream has renamed many types to `lower_snake_case`, and newer builds accept both names. The renames only insert
 //! underscores (`httpcheck` to `http_check`), except for the `otlp` exporter.
 
+use std::borrow::Cow;
 use std::fmt;
 
 /// A kind of component; its config section and, in an agent's report, the top-level key is [`Kind::section`].
@@ -55,19 +56,26 @@ impl fmt::Display for Kind {
 
 /// The type of a component id: `otlp` of `otlp/backend`.
 pub fn type_of(id: &str) -> &str {
-    id.split('/').next().unwrap_or(id).trim()
+    let end = id.bytes().position(|it| it == b'/');
+    id[..end.unwrap_or(id.len())].trim()
 }
 
 /// True if both are names of one component type, deprecated or not.
 pub fn is_same_type(kind: Kind, one: &str, other: &str) -> bool {
-    canonical_type(kind, one) == canonical_type(kind, other)
+    canonical(kind, one) == canonical(kind, other)
 }
 
 /// The same text for every name of one type.
 pub fn canonical_type(kind: Kind, name: &str) -> String {
+    canonical(kind, name).into_owned()
+}
+
+/// Each export of own metrics needs several, so this allocates only if it has to.
+pub(super) fn canonical(kind: Kind, name: &str) -> Cow<'_, str> {
     match (kind, name) {
-        (Kind::Exporter, "otlp") => "otlpgrpc".to_owned(),
-        _ => name.replace('_', ""),
+        (Kind::Exporter, "otlp") => "otlpgrpc".into(),
+        _ if name.contains('_') => name.replace('_', "").into(),
+        _ => name.into(),
     }
 }
 
