@@ -246,7 +246,8 @@ impl<H: Host> GatewayStream<H> {
                 (last, at) = (routes.clone(), Instant::now());
                 self.send(downward::What::Routes(routes)).await;
             }
-            sleep(ROUTES_POLL).await;
+            // The streams of all gateways share one wake-up.
+            sleep(Instant::now().until_multiple_of(ROUTES_POLL)).await;
         }
     }
 }

@@ -20,7 +20,7 @@ const TICK: Duration = Duration::from_secs(1);
 const PRUNE_EVERY: Duration = Duration::from_secs(600);
 
 /// A replica counts as stale after 5 s. While the controller keeps its pace, none gets older than this.
-const REFRESH_AFTER_MS: u64 = 2_000;
+const REFRESH_AFTER_MS: u64 = 2_500;
 
 impl Node {
     pub(super) fn spawn_tasks(self: Arc<Self>, store: raft::Store, switch: crate::storage::Switch) {

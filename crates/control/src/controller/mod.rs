@@ -140,7 +140,7 @@ impl Controller {
             let gates = self.roster.lock().gates();
             let (unread, worked) = if self.is_idle() {
                 *self.cx.waiting.quotas() = status::QuotaStatus::default();
-                (self.cx.sync_unsummarized().await, Duration::ZERO)
+                (self.cx.sync_outdated().await, Duration::ZERO)
             } else {
                 let unread = self.sync().await;
                 let (round_trip, synced) = (began.elapsed(), Instant::now());

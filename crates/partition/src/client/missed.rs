@@ -13,7 +13,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 
 use super::Partitions;
 
-/// Older than this, a local replica is stale: leaders scan every second, and the controller syncs twice a second.
+/// Older than this, a local replica is stale: leaders scan every second, and the controller syncs at least every 2.5 s.
 const STALE_MS: u64 = 5_000;
 
 /// Partitions that an error names.

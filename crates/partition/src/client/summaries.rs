@@ -18,6 +18,9 @@ pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(3);
 /// Allows for one lost repeat.
 const SUMMARY_LIFE: Duration = Duration::from_secs(7);
 
+/// An idle controller leaves a follower alone until its evidence is this old. Readers accept more than twice as much.
+const SYNC_AFTER_MS: u64 = 1_800;
+
 /// By partition, with the time of arrival.
 type Received = BTreeMap<usize, (PartitionSummary, Instant)>;
 
@@ -65,12 +68,16 @@ impl Partitions {
         }
     }
 
-    /// As [`Partitions::sync_all`], but a recent summary stands in for asking another node's partition. The result can
-    /// be some seconds old, so it is for metrics and not for evidence.
-    pub async fn sync_unsummarized(&self) -> Vec<String> {
-        let clients = self.live_clients().into_iter();
-        let summarized = clients.filter(|client| !client.is_local() && client.summary().is_some());
-        let rest = self.without(summarized.map(|client| client.index).collect());
+    /// As [`Partitions::sync_all`], but a recent summary or sync stands in for asking another node. The result can be some
+    /// seconds old, so it is for metrics and not for evidence.
+    pub async fn sync_outdated(&self) -> Vec<String> {
+        let is_recent = |client: &PartitionClient<'_>| match client.local() {
+            Some(it) => !it.leads() && !it.is_unconfirmed() && it.evidence_age_ms() < SYNC_AFTER_MS,
+            None => client.summary().is_some(),
+        };
+
+        let recent = self.live_clients().into_iter().filter(is_recent);
+        let rest = self.without(recent.map(|client| client.index).collect());
         rest.sync_all().await
     }
 }
