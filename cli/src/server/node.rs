@@ -4,6 +4,7 @@ mod args;
 mod entry;
 mod listener;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use node::Node;
 use node::cluster::PeerService;
 use node::edge::EdgeService;
 use node::peers::Cluster;
+use partition::ledger::Log;
 use prometheus_client::registry::Registry;
 use proto::edge::{ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, ROLE_HEADER, is_regional_read};
 use raft::NodeId;
@@ -144,6 +146,7 @@ fn routes(door: &PeerService, registry: Arc<Registry>, ready: Ready) -> axum::Ro
     let operators = Operators {
         door: door.clone(),
         services: Arc::default(),
+        confirmed_term: Arc::default(),
     };
     services
         .routes()
@@ -186,6 +189,8 @@ struct Operators {
     door: PeerService,
     /// Made when the node runs.
     services: Arc<OnceLock<axum::Router>>,
+    /// The latest term in which this node has confirmed that it leads, and has applied all entries of earlier terms.
+    confirmed_term: Arc<AtomicU64>,
 }
 
 impl Operators {
@@ -202,13 +207,38 @@ impl Operators {
         let Some(node) = node else {
             return not_leader();
         };
-        let confirmed = async { node.control_ledger.group().linearize().await.is_ok() };
-        if !by_all && !confirmed.await {
-            return not_leader();
+        let only_reads = is_regional_read(path);
+        let call = async {
+            let services = self.services.get_or_init(|| operators(node)).clone();
+            let Ok(answer) = services.oneshot(name_actor(node, request)).await;
+            answer
+        };
+        if by_all {
+            return call.await;
         }
-        let services = self.services.get_or_init(|| operators(node)).clone();
-        let Ok(answer) = services.oneshot(name_actor(node, request)).await;
-        answer
+
+        // A leader responds to a write only once it has applied it. If it turns out to have led throughout, a read that did
+        // not wait has therefore missed none. Across regions, that saves a round trip.
+        let term = node.control_ledger.leadership().term;
+        if only_reads && self.confirmed_term.load(Ordering::SeqCst) == term {
+            let (is_confirmed, answer) = futures::join!(self.confirm(node, term), call);
+            return if is_confirmed { answer } else { not_leader() };
+        }
+
+        match self.confirm(node, term).await {
+            true => call.await,
+            false => not_leader(),
+        }
+    }
+
+    /// Whether a quorum confirms that this node still leads in this term.
+    async fn confirm(&self, node: &Node, term: u64) -> bool {
+        let ledger = &node.control_ledger;
+        let leads = ledger.group().linearize().await.is_ok() && ledger.leadership().term == term;
+        if leads {
+            self.confirmed_term.fetch_max(term, Ordering::SeqCst);
+        }
+        leads
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use control::survey::drift::Norms;
 use control::typed;
 use otelconfig::read::redact::redact_text;
 use partition::Partition;
-use partition::client::Query;
 use partition::client::agents::GetRow;
+use partition::client::{Located, Query};
 use primitives::selector::Facts;
 use proto::uid::Uid;
 use proto::{api, store};
@@ -24,6 +25,9 @@ use crate::cursor::{self, Cursor, Position};
 use crate::rollouts::ABSENT;
 
 const ATTRIBUTES_MAX: usize = 32;
+
+/// The most agents that a partition describes before it knows whether they are on the page.
+const DESCRIBED_MAX: usize = 64;
 
 /// The built-in sort keys. Any other key is an attribute or label.
 const COLUMNS: [&str; 8] = [
@@ -67,6 +71,9 @@ struct Scan {
     after: Option<Rank<'static>>,
     size: usize,
     config: Option<ConfigFilter>,
+    /// How many of the first agents to describe as well, which saves a second round trip.
+    #[serde(default)]
+    described: usize,
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -78,6 +85,9 @@ struct Scanned {
     /// Whether any matching agent has the attribute to sort by.
     has_key: bool,
     unknown_configs: Unknown,
+    /// `None` for an agent without a record.
+    #[serde(default)]
+    described: Vec<(Uid, Option<Described>)>,
 }
 
 partition::client::register!(Scan, "scan");
@@ -86,6 +96,16 @@ impl Query for Scan {
     type Reply = Scanned;
 
     fn run(&self, partition: &Partition) -> Scanned {
+        let mut found = self.select(partition);
+        let first = found.first.iter().take(self.described);
+        found.described =
+            Vec::from_iter(first.map(|(_, uid)| (*uid, Describe(*uid).run(partition))));
+        found
+    }
+}
+
+impl Scan {
+    fn select(&self, partition: &Partition) -> Scanned {
         let members = self
             .members
             .as_ref()
@@ -139,11 +159,10 @@ impl Query for Scan {
             has_key: selection
                 .tables()
                 .any(|(table, _)| table.column(&self.by).is_some()),
+            described: vec![],
         }
     }
-}
 
-impl Scan {
     /// Merges the partitions' replies. Also returns the partition of each agent in `first`.
     fn merge(&self, replies: Vec<Option<Scanned>>) -> (Scanned, Vec<usize>) {
         let (mut all, mut first) = (Scanned::default(), Vec::new());
@@ -212,6 +231,17 @@ fn compare(a: &Rank<'_>, b: &Rank<'_>, descending: bool) -> Ordering {
         .then_with(|| a.1.cmp(&b.1))
 }
 
+type Descriptions = BTreeMap<Located, Option<Described>>;
+
+fn take_described(replies: &mut [Option<Scanned>]) -> Descriptions {
+    let mut all = Descriptions::new();
+    for (at, reply) in replies.iter_mut().enumerate() {
+        let described = reply.iter_mut().flat_map(|it| it.described.drain(..));
+        all.extend(described.map(|(uid, it)| ((at, uid), it)));
+    }
+    all
+}
+
 /// A placeholder for a rollout member whose record has been deleted.
 fn deleted(uid: Uid) -> api::Agent {
     api::Agent {
@@ -239,7 +269,8 @@ impl Api {
 
         let (scan, cursor) = self.scan_query(request)?;
         let by = scan.by.as_str();
-        let replies = self.node.gather_each(&scan);
+        let mut replies = self.node.gather_each(&scan);
+        let described = take_described(&mut replies);
         let config = search::result(
             scan.config.as_ref(),
             replies.iter().flatten().map(|it| it.unknown_configs),
@@ -253,7 +284,7 @@ impl Api {
         }
         let ranks = found.first.iter().zip(partitions);
         let queries: Vec<_> = ranks.map(|((_, uid), at)| (at, Describe(*uid))).collect();
-        let replies = self.node.scatter(&queries);
+        let replies = self.describe_all(&queries, described);
         let gone = (replies.iter().zip(&queries)).filter(|(reply, _)| matches!(reply, Some(None)));
         let archived = self.archived_rows(gone.map(|(_, (at, query))| (*at, query.0)));
         let former = |uid| {
@@ -285,6 +316,37 @@ impl Api {
         })
     }
 
+    /// The replies to these queries. It sends only those that the scan has not answered.
+    fn describe_all(
+        &self,
+        queries: &[(usize, Describe)],
+        mut known: Descriptions,
+    ) -> Vec<Option<Option<Described>>> {
+        let missing = queries
+            .iter()
+            .filter(|(at, it)| !known.contains_key(&(*at, it.0)));
+        let missing = Vec::from_iter(missing.map(|(at, it)| (*at, Describe(it.0))));
+        let mut replies = self.node.scatter(&missing).into_iter();
+
+        let reply = |(at, it): &(usize, Describe)| {
+            let described = known.remove(&(*at, it.0));
+            described.or_else(|| replies.next().flatten())
+        };
+        queries.iter().map(reply).collect()
+    }
+
+    /// Enough for nearly every page: a region's agents are spread evenly over its partitions, but may all sort first.
+    fn described_ahead(&self, size: usize) -> usize {
+        if self.node.live_clients().iter().all(|it| it.is_local()) {
+            return 0;
+        }
+
+        let layout = self.node.layout();
+        let fewest = layout.regions().iter().map(|it| it.partitions.len()).min();
+        let likely = size.min(2 * size.div_ceil(fewest.unwrap_or(1)) + 4);
+        if likely <= DESCRIBED_MAX { likely } else { 0 }
+    }
+
     fn scan_query(&self, request: &api::ListAgentsRequest) -> Result<(Scan, Cursor), Status> {
         let api::ListAgentsRequest {
             selector,
@@ -314,6 +376,7 @@ impl Api {
             self.rank_at(position, by)
                 .ok_or_else(|| cursor::invalid(&request.page_token))
         });
+        let size = cursor::page_size(request.page_size);
         let scan = Scan {
             filter,
             norms: control::survey::drift::norms(&self.node),
@@ -321,8 +384,9 @@ impl Api {
             by: by.to_owned(),
             descending: by != sort,
             after: after.transpose()?,
-            size: cursor::page_size(request.page_size),
+            size,
             config: ConfigFilter::parse(request.config.as_ref())?,
+            described: self.described_ahead(size),
         };
         Ok((scan, cursor))
     }
