@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use proto::api::GetAgentRequest;
 use proto::opamp::{ComponentHealth, RemoteConfigStatuses};
 use serde_json::json;
+use system_tests::api::Api;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::{Http, Script, config_status, effective, offer};
 use system_tests::server::Server;
@@ -56,6 +58,31 @@ async fn completed(server: &Server) {
         holds(rollout.state_name() == "completed", rollout.state_name())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_agent_returns_the_name_without_configs() {
+    let server = server_with("").await;
+    let mut agent = Script::new("named");
+    let mut http = Http::connect(server.opamp).await;
+    http.ask(&agent.full()).await;
+    server
+        .cli()
+        .ok(&["rollout", "start", "edge", "--plan", "swift", "--yes"]);
+    takes(&mut http, &mut agent, None).await;
+
+    let mut api = Api::new(server.api);
+    let whole = api.find("named").await.unwrap();
+    assert!(!whole.effective.is_empty() && !whole.delivered.is_empty());
+
+    let request = GetAgentRequest {
+        uid: whole.agent.unwrap().uid,
+        only_agent: true,
+        ..Default::default()
+    };
+    let brief = api.agents.get_agent(request).await.unwrap().into_inner();
+    assert_eq!(brief.agent.unwrap().name, "named");
+    assert!(brief.effective.is_empty() && brief.delivered.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

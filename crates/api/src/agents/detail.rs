@@ -58,6 +58,15 @@ impl Api {
         Ok(detail)
     }
 
+    pub(super) fn only_agent(&self, (partition, uid): Located) -> Result<api::AgentDetail, Status> {
+        let described = self.node.client(partition).query(&Describe(uid))?;
+        let line = described.ok_or_else(|| no_agent(uid))?.line;
+        Ok(api::AgentDetail {
+            agent: Some(self.with_version_warning(line)),
+            ..Default::default()
+        })
+    }
+
     /// Explains why each role of a family's latest revision matches the agent or not.
     pub(super) fn role_matches(
         &self,

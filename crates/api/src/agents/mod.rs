@@ -109,7 +109,10 @@ impl AgentService for Api {
         let (partition, uid) = self.find_to_read(&request.uid)?;
         let stored = self.node.client(partition).query(&GetRecord(uid))??;
         let (_, agent) = stored.ok_or_else(|| no_agent(uid))?;
-        let mut detail = self.detail((partition, uid), &agent)?;
+        let mut detail = match request.only_agent {
+            true => self.only_agent((partition, uid))?,
+            false => self.detail((partition, uid), &agent)?,
+        };
         if !request.why.is_empty() {
             detail.why = self.role_matches((partition, uid), &request.why)?;
         }

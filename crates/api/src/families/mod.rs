@@ -160,9 +160,13 @@ impl FamilyService for Api {
         let (mut agents, mut listed) = (Vec::new(), api::ListAgentsResponse::default());
         if !uid.is_empty() || request.files.is_empty() {
             agents.push(
-                self.get_agent(get(api::GetAgentRequest { uid, why }))
-                    .await?
-                    .into_inner(),
+                self.get_agent(get(api::GetAgentRequest {
+                    uid,
+                    why,
+                    only_agent: false,
+                }))
+                .await?
+                .into_inner(),
             );
         }
         if !request.selector.trim().is_empty() {

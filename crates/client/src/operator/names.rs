@@ -45,6 +45,7 @@ pub async fn lookup_into<'a>(
 async fn name(uid: &str, client: &Client) -> Option<String> {
     let request = api::GetAgentRequest {
         uid: uid.to_owned(),
+        only_agent: true,
         ..api::GetAgentRequest::default()
     };
     let response = client.service::<Agents>().get_agent(request).await.ok()?;

@@ -277,6 +277,7 @@ async fn read_why(client: &Client, agent: &str, family: &str) -> Result<api::Age
     let request = api::GetAgentRequest {
         uid: agent.to_owned(),
         why: family.to_owned(),
+        only_agent: false,
     };
     client
         .call(&format!("read agent {agent}"), Agents::get_agent, &request)
