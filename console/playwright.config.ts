@@ -21,5 +21,6 @@ export default defineConfig({
     { name: 'e2e', testMatch: '*.spec.ts' },
     { name: 'collectors', testMatch: 'collectors.ts' },
     { name: 'screenshots', testMatch: 'screenshots.ts' },
+    { name: 'timing', testMatch: 'timing.ts' },
   ],
 })

@@ -25,6 +25,8 @@ from . import (
     evidence,
     fleet,
     growth,
+    interfaces,
+    large_fleet,
     masked_wave,
     masking,
     patterns,
@@ -54,6 +56,7 @@ OTHERS = [
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.quarter, evidence.evidence_flood),
     *(balance.balance, defaults.defaults, updater.updater, growth.rotation, tenants.tenants),
+    *(large_fleet.large_fleet, interfaces.interfaces),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 

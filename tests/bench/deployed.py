@@ -75,7 +75,7 @@ class Run:
     steady_s: int = EXPORT_S
 
     def measure(self, server: servers.Listener, pids: list[int], converged: Callable[[], int]) -> list[Usage]:
-        first, probes = self.agents // 3, [readings.cpu(pid) for pid in pids]
+        first = self.agents // 3
         with joining(server, first, self.joins_per_s, "--seed=3", *self.options):
             wait_for("the first agents", lambda: converged() >= first, every_s=2)
             time.sleep(SETTLE_S)
@@ -83,9 +83,7 @@ class Run:
             with joining(server, self.agents - first, self.joins_per_s, "--seed=4", *self.options):
                 wait_for("all agents", lambda: converged() >= self.agents, every_s=2)
                 time.sleep(SETTLE_S)
-                before = [cpu() for cpu in probes]
-                time.sleep(self.steady_s)
-                cores = [(cpu() - start) / self.steady_s for cpu, start in zip(probes, before, strict=True)]
+                cores = readings.cores(pids, self.steady_s)
                 full = [readings.resident_kib(pid) for pid in pids]
         all_three = zip(full, warm, cores, strict=True)
         return [Usage(kib / 1024, (kib - start) / (self.agents - first), used) for kib, start, used in all_three]

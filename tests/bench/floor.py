@@ -33,11 +33,10 @@ def steady_cpu_us(programs: Programs, files: dict[str, str], agents: int, joins_
             stack.enter_context(deployed.joining(server, agents // 2, joins_per_s, f"--seed={seed}", *deployed.WSS))
         time.sleep(deployed.SETTLE_S + SHIPPED_EXPORT_S)
 
-        probes = [readings.cpu(it.process.pid) for it in both]
-        exported, before = sum(map(exports, both)), sum(cpu() for cpu in probes)
-        time.sleep(seconds)
-        cpu_s, exported = sum(cpu() for cpu in probes) - before, sum(map(exports, both)) - exported
+        before = sum(map(exports, both))
+        cores = sum(readings.cores([it.process.pid for it in both], seconds))
+        exported = sum(map(exports, both)) - before
 
     if exported < 0.9 * agents * seconds / SHIPPED_EXPORT_S:
         raise SystemExit(f"the floor got only {exported} exports from {agents} agents in {seconds} s")
-    return 1e6 * cpu_s / seconds / agents
+    return 1e6 * cores / agents

@@ -107,9 +107,7 @@ def measured(server: servers.Muster, idle_cores: float = 0) -> Iterator[Cost]:
 
 
 def idle(server: servers.Muster) -> float:
-    with measured(server) as cost:
-        time.sleep(EXPORT_S)
-    return cost.cpu_s / cost.seconds
+    return readings.cores([server.process.pid], EXPORT_S)[0]
 
 
 def family_change(programs: Programs) -> Iterator[Figure]:
