@@ -20,7 +20,7 @@ thread_local! {
     static WOKE: Cell<Instant> = Cell::new(Instant::now());
 }
 
-/// Dropping it ends its tasks.
+/// Dropping it ends its tasks, and blocks for up to a tick until they are gone.
 pub struct Batching {
     runtime: Option<Runtime>,
     pub handle: Handle,
@@ -51,10 +51,31 @@ fn await_tick() {
 
 impl Drop for Batching {
     fn drop(&mut self) {
-        // Dropping a runtime blocks, which tokio forbids within another one.
-        self.runtime
-            .take()
-            .into_iter()
-            .for_each(Runtime::shutdown_background);
+        // A task can hold the last handle of the store, which must close before the process runs RocksDB's static
+        // destructors. Tokio forbids waiting for a runtime within another one, so a thread does that.
+        let runtime = self.runtime.take();
+        let _joined = std::thread::spawn(|| drop(runtime)).join();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_its_tasks_hold_is_released_when_it_is_dropped() {
+        let (batching, store) = (Batching::start().unwrap(), Arc::new(()));
+        let (held, (started, has_started)) = (store.clone(), tokio::sync::oneshot::channel());
+        batching.handle.spawn(async move {
+            started.send(()).unwrap();
+            std::future::pending::<()>().await;
+            drop(held);
+        });
+        has_started.await.unwrap();
+
+        drop(batching);
+        assert_eq!(Arc::strong_count(&store), 1);
     }
 }
