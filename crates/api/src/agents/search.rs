@@ -16,8 +16,13 @@ use tonic::Status;
 const ROUNDS_MAX: usize = 3;
 
 /// Topologies by the addresses of their contents, so all partitions of a process can share them.
-/// Each is weighted by the bytes of its config, as that was reported.
+///
+/// A survey reads them all in turn, so it would find none of them if they did not all fit. Each is therefore weighted by
+/// its own size: stock masking makes a config 200 KB long, but adds little to its topology.
 static TOPOLOGIES: Memo<Option<Arc<Topology>>> = Memo::new(256 << 20);
+
+/// What a small topology counts as, so that the number of entries is limited too.
+const TOPOLOGY_BYTES_MIN: usize = 8 << 10;
 
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct ConfigFilter {
@@ -121,7 +126,9 @@ pub(super) fn cached_topology(
 /// `None` if `example` no longer has the config with this `key`. The inner `None`: the config has no topology.
 fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Option<Arc<Topology>>> {
     TOPOLOGIES.try_get_or(configs::digest(key), || {
-        let configs::Parsed { config, bytes } = configs::parsed(partition, key, example)?;
-        Some((config.and_then(|it| Topology::of(&it)).map(Arc::new), bytes))
+        let config = configs::parsed(partition, key, example)?.config;
+        let topology = config.and_then(|it| Topology::of(&it));
+        let bytes = topology.as_ref().map_or(0, Topology::bytes);
+        Some((topology.map(Arc::new), bytes.max(TOPOLOGY_BYTES_MIN)))
     })
 }

@@ -26,8 +26,6 @@ static CACHE: Memo<Parsed> = Memo::new(BYTES_MAX);
 pub struct Parsed {
     /// The same for all agents that share it, and without secrets. `None` if it cannot be read.
     pub config: Option<Arc<Value>>,
-    /// What it counts as in a cache.
-    pub bytes: usize,
 }
 
 /// The key under which a [`Memo`] holds a result for the effective config with this `key`.
@@ -60,7 +58,6 @@ pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<P
     let files = agent.effective.iter().flat_map(|it| &it.files);
     let parsed = Parsed {
         config: searchable_config(partition, agent).map(Arc::new),
-        bytes: ENTRY_BYTES_MIN.max(files.clone().map(|it| it.size as usize).sum()),
     };
     let is_missing = |file: &EffectiveFile| {
         !file.body.is_empty() && !matches!(GetBody(file.body.clone()).run(partition), Ok(Some(_)))
@@ -69,6 +66,7 @@ pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<P
         return None;
     }
 
-    CACHE.insert(key, parsed.bytes, parsed.clone());
+    let bytes = ENTRY_BYTES_MIN.max(files.map(|it| it.size as usize).sum());
+    CACHE.insert(key, bytes, parsed.clone());
     Some(parsed)
 }

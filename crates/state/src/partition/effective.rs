@@ -20,7 +20,7 @@
 //! | Values from holes in an agent's record | 48 for a file and 96 in all, of up to 256 bytes each |
 //! | Extra parses for templates that never match a second agent | After the first 64 of a shard, one for every 16 unmatched reports |
 //!
-//! For searches, each node parses a distinct body once, and remembers up to 32,768 of them, or 256 MiB as reported.
+//! For searches, each node parses a distinct body once, and remembers the pipelines of up to 32,768, in 256 MiB.
 
 mod compressed;
 mod learned;

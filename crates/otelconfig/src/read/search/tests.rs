@@ -476,3 +476,17 @@ fn a_term_that_could_match_nothing_is_refused() {
         Error::TooLarge
     );
 }
+
+#[test]
+fn a_topology_weighs_what_it_keeps_of_its_config() {
+    let exporter = |key, value: &str| map([(key, text(value))]);
+    let bytes = |exporter| {
+        let config = config(&["logs: otlp > redaction > otlp"], exporter);
+        Topology::of(&config).unwrap().bytes()
+    };
+    let long = "a".repeat(200_000);
+
+    assert!(bytes(exporter("compression", &long)) < 4 << 10);
+    let named = config(&[&format!("logs/{long}: otlp > > otlp")], Value::Null);
+    assert!(Topology::of(&named).unwrap().bytes() > long.len());
+}

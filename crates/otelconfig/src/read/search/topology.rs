@@ -96,6 +96,11 @@ impl Topology {
         })
     }
 
+    /// About how much memory it takes. Its debug text has every string, and a few words for each field.
+    pub fn bytes(&self) -> usize {
+        format!("{self:?}").len()
+    }
+
     pub(super) fn uses(&self, signal: &str, term: &Component) -> bool {
         let carrying = self.carrying(signal, None);
         let in_pipelines = carrying.iter().flat_map(|pipeline| &pipeline.components);
