@@ -175,6 +175,20 @@ fn a_value_is_found_as_messages_spell_it() {
 }
 
 #[test]
+fn a_long_text_has_the_same_answer_each_time() {
+    let known = Fingerprints::from_iter(fingerprint::of("0123456789abcdef"));
+    let clean = "replace_pattern(body) ".repeat(20);
+    let leaking = format!("{clean}0123456789abcdef");
+
+    for _ in 0..2 {
+        assert!(known.find(&clean).is_empty());
+        assert_eq!(known.find(&leaking).pop(), Some(clean.len()..leaking.len()));
+    }
+    let later = Fingerprints::from_iter(fingerprint::of("replace_pattern"));
+    assert_eq!(later.find(&clean).len(), 20);
+}
+
+#[test]
 fn only_a_key_with_known_hosts_is_offered_as_a_secret() {
     let found = literals(&config(
         "exporters:\n  otlp_http: {endpoint: 'https://a.example', headers: {api-key: 'k$$123456789abcdef'}}\n  \

@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -108,6 +109,12 @@ impl<T: Clone> Memo<T, Arc<str>> {
             self.insert(text.into(), text.len(), value.clone());
             value
         })
+    }
+}
+
+impl<T, K> fmt::Debug for Memo<T, K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Memo").finish_non_exhaustive()
     }
 }
 

@@ -5,6 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+
+use primitives::memo::Memo;
 
 use super::{VALUE_BYTES_MIN, escaped};
 use crate::value::Value;
@@ -17,9 +20,19 @@ const LENGTH_MASK: u64 = 0xffff;
 /// Shorter words of a value, such as `Bearer`, are not secret by themselves.
 const WORD_BYTES_MIN: usize = 12;
 
-/// The fingerprints of many values, sorted, by the length of their texts.
-#[derive(Debug, Default)]
-pub struct Fingerprints(BTreeMap<usize, Vec<u64>>);
+/// A shorter text is searched sooner than it is looked up.
+const REMEMBERED_BYTES_MIN: usize = 128;
+const REMEMBERED_BYTES_MAX: usize = 1 << 20;
+
+/// The fingerprints of many values.
+#[derive(Debug)]
+pub struct Fingerprints {
+    /// Sorted, by the length of their texts.
+    by_length: BTreeMap<usize, Vec<u64>>,
+    /// Long texts that have none of the values. Every masked config has the same statements, and a search takes a pass
+    /// over them for each length.
+    clean: Memo<(), Arc<str>>,
+}
 
 /// The fingerprints of a value as it is, as a config has it, and as messages quote it. A message can also quote a token
 /// without its scheme, or be cut between two lines, so each long word has its own.
@@ -78,27 +91,42 @@ impl FromIterator<u64> for Fingerprints {
                 .push(it);
         }
         by_length.values_mut().for_each(|it| it.sort_unstable());
-        Fingerprints(by_length)
+        let clean = Memo::new(REMEMBERED_BYTES_MAX);
+        Fingerprints { by_length, clean }
     }
 }
 
 impl Fingerprints {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_length.is_empty()
     }
 
     /// Where the values occur, in no order. The ranges can overlap.
     pub fn find(&self, text: &str) -> Vec<Range<usize>> {
-        let mut lengths = self.0.range(..=text.len()).peekable();
+        if text.len() < REMEMBERED_BYTES_MIN {
+            return self.search(text);
+        }
+        if self.clean.get(text).is_some() {
+            return vec![];
+        }
+
+        let found = self.search(text);
+        if found.is_empty() {
+            self.clean.insert(text.into(), text.len(), ());
+        }
+        found
+    }
+
+    fn search(&self, text: &str) -> Vec<Range<usize>> {
+        let mut lengths = self.by_length.range(..=text.len()).peekable();
         if lengths.peek().is_none() {
             return vec![];
         }
 
-        let mut prefixes = vec![0];
-        prefixes.extend(text.bytes().scan(0, |hash, byte| {
-            *hash = roll(*hash, byte);
-            Some(*hash)
-        }));
+        let mut prefixes = vec![0; text.len() + 1];
+        for (at, byte) in text.bytes().enumerate() {
+            prefixes[at + 1] = roll(prefixes[at], byte);
+        }
 
         let mut found = Vec::new();
         for (&length, known) in lengths {
