@@ -93,7 +93,7 @@ pub fn into_expanded(body: Map) -> Map {
 
 fn may_have_paths(map: &Map) -> bool {
     map.iter()
-        .any(|(key, value)| key.contains(':') || value.as_map().is_some_and(may_have_paths))
+        .any(|(key, value)| key.contains("::") || value.as_map().is_some_and(may_have_paths))
 }
 
 /// The merged bodies as the Supervisor writes them for its collector: only top-level `::` keys are split.

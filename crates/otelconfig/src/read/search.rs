@@ -124,7 +124,7 @@ impl Component {
     fn new(kind: Kind, id: &str) -> Self {
         Component {
             kind,
-            canonical_type: canonical_type(kind, type_of(id)),
+            canonical_type: canonical_type(kind, type_of(id)).into_owned(),
             name: id.split_once('/').map(|(_, name)| name.trim().to_owned()),
         }
     }

@@ -62,16 +62,11 @@ pub fn type_of(id: &str) -> &str {
 
 /// True if both are names of one component type, deprecated or not.
 pub fn is_same_type(kind: Kind, one: &str, other: &str) -> bool {
-    canonical(kind, one) == canonical(kind, other)
+    canonical_type(kind, one) == canonical_type(kind, other)
 }
 
-/// The same text for every name of one type.
-pub fn canonical_type(kind: Kind, name: &str) -> String {
-    canonical(kind, name).into_owned()
-}
-
-/// Each export of own metrics needs several, so this allocates only if it has to.
-pub(super) fn canonical(kind: Kind, name: &str) -> Cow<'_, str> {
+/// The same text for every name of one type. Each export of own metrics needs several, so it allocates only if it has to.
+pub fn canonical_type(kind: Kind, name: &str) -> Cow<'_, str> {
     match (kind, name) {
         (Kind::Exporter, "otlp") => "otlpgrpc".into(),
         _ if name.contains('_') => name.replace('_', "").into(),

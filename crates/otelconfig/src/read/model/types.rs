@@ -1,7 +1,7 @@
 //! What each component type does. A type that is not listed has no known traits, and as an exporter sends to a backend.
 
 use self::Trait::*;
-use super::id::canonical;
+use super::id::canonical_type;
 use super::{Kind, type_of};
 
 /// The receiver and the exporter that do nothing.
@@ -65,7 +65,7 @@ const INTERVAL: Trait = Holds("the current interval's metrics");
 
 /// The table's names have no underscores, which newer releases add to the same types.
 pub fn traits(kind: Kind, id: &str) -> &'static [Trait] {
-    let name = &*canonical(kind, type_of(id));
+    let name = &*canonical_type(kind, type_of(id));
     match kind {
         Kind::Receiver => of_receiver(name),
         Kind::Processor => of_processor(name),

@@ -1,6 +1,6 @@
 //! A report that is kept compressed.
 //!
-//! With stock masking a report has about 200 KB, which compress to a tenth. A fleet needs one for each of its roles.
+//! With stock masking a report has about 200 KB, most of which repeat. A fleet needs one for each of its roles.
 
 use std::sync::Arc;
 

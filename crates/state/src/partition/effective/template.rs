@@ -114,8 +114,12 @@ impl Template {
         })
     }
 
-    /// The words in the holes. `None` if the text differs anywhere else.
+    /// The words in the holes. `None` if there are none, or if the text differs anywhere else.
     pub fn words<'t>(&self, text: &'t str) -> Option<Vec<&'t str>> {
+        if self.holes.is_empty() {
+            return None;
+        }
+
         let (mut rest, mut found) = (text, Vec::with_capacity(self.holes.len()));
         let report = self.report.text()?;
         for piece in pieces(&report, &self.holes) {
@@ -126,7 +130,7 @@ impl Template {
                 found.push(word);
             }
         }
-        (rest.is_empty() && !found.is_empty()).then_some(found)
+        rest.is_empty().then_some(found)
     }
 
     /// What each scalar with holes is to an agent that was sent `delivered`.

@@ -197,4 +197,20 @@ mod tests {
         let holes = templates.entries[0].template.holes_for(&report("second"));
         assert_eq!(holes.unwrap().len(), 1);
     }
+
+    #[test]
+    fn reports_that_hardly_compress_fill_the_shard_and_no_more() {
+        let digests = (0..7_800_u32).map(|it| Digest::of("padding", &[&it.to_be_bytes()]).to_hex());
+        let report = format!("padding: {}\n", String::from_iter(digests));
+
+        let mut templates = Templates::default();
+        for role in 1..=50 {
+            let kind = Digest::from_bytes([role; 32]);
+            let agent = Uid::from_wire(&[role; 16]).unwrap();
+            templates.learn(&report, kind, &Origin { agent, kind });
+        }
+
+        assert!(templates.entries.len() < 50);
+        assert!((BYTES_MAX - TEMPLATE_BYTES_MAX..=BYTES_MAX).contains(&templates.bytes()));
+    }
 }
