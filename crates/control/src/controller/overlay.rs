@@ -251,14 +251,9 @@ async fn finish(
             progress.families.retain(is_active);
         }
 
-        // A family that was activated while the certificate was recorded still needs the version.
+        // A family that was activated meanwhile may still need the version, and the certificate must have it.
         let now = cx.control.shared();
-        let progress = ParentProgress::new(&now, &parent);
-        if !progress
-            .families()
-            .iter()
-            .all(|it| progress.status(it).is_settled())
-        {
+        if !ParentProgress::new(&now, &parent).may_complete() {
             return Ok(());
         }
 

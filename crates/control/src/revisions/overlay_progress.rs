@@ -101,6 +101,13 @@ impl<'d> ParentProgress<'d> {
         families
     }
 
+    /// Whether the parent lists every family that it concerns, and all of them have settled.
+    pub(crate) fn may_complete(&self) -> bool {
+        let families = self.families();
+        families.len() == listed(self.parent).len()
+            && families.iter().all(|it| self.status(it).is_settled())
+    }
+
     /// The version that a rollback would return the family to. A secret stays in every config that refers to it.
     fn had(&self, family: &str) -> u64 {
         let name = &self.parent.family;
@@ -431,7 +438,52 @@ pub fn newest_children<'d>(
 
 #[cfg(test)]
 mod tests {
+    use partition::control::Doc;
+
     use super::*;
+
+    fn doc<T>(value: T) -> Doc<T> {
+        Doc {
+            version: 1,
+            value: value.into(),
+        }
+    }
+
+    #[test]
+    fn a_family_that_has_just_become_stable_with_the_version_is_listed_before_the_end() {
+        let revision = store::Revision {
+            composition: Some(store::Composition {
+                secrets: vec![store::OverlayUse {
+                    name: "secret/key".into(),
+                    version: 1,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let head = store::Family {
+            stable: 1,
+            ..Default::default()
+        };
+        let mut documents = Documents::default();
+        documents.revisions.insert(("web".into(), 1), doc(revision));
+        documents.families.insert("web".into(), doc(head));
+
+        let mut parent = store::Rollout {
+            family: "secret/key".into(),
+            to: 1,
+            state: store::RolloutState::Running.into(),
+            ..Default::default()
+        };
+        let progress = ParentProgress::new(&documents, &parent);
+        let families = progress.families();
+        assert_eq!(progress.status(&families[0]), Status::Done);
+        assert!(!progress.may_complete());
+
+        parent.overlay = Some(store::OverlayProgress { families });
+        assert!(ParentProgress::new(&documents, &parent).may_complete());
+    }
 
     #[test]
     fn a_child_that_is_newer_than_the_copy_of_its_parent_is_open() {
@@ -455,8 +507,7 @@ mod tests {
                 ..store::Rollout::default()
             });
             let mut documents = Documents::default();
-            let doc = partition::control::Doc { version: 1, value };
-            documents.rollouts.insert(&id, doc);
+            documents.rollouts.insert(&id, Doc { version: 1, value });
             let progress = ParentProgress::new(&documents, &parent);
             let status = progress.status(&progress.families_with_new_children()[0]);
             assert_eq!(status == Status::Open, is_own, "{started_by}");
