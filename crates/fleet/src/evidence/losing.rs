@@ -7,7 +7,7 @@ use otelconfig::read::model::{self, Trait};
 use super::{Agent, ITEMS_MIN, Status, Symptom, Wave};
 use crate::usage::Usage;
 use crate::usage::components::{Key, Kind};
-use crate::usage::episodes::{Episode, Fault, PERSISTS_SECONDS};
+use crate::usage::episodes::{Episode, Fault, PERSISTS_SECONDS, RECENT_MS};
 
 /// A component that was known to lose a share of its data may lose this many times as much, and this much more.
 const SHARE_FACTOR: f64 = 1.5;
@@ -207,6 +207,13 @@ fn is_back_pressure(episode: &Episode, all: &[Episode]) -> bool {
     episode.fault == Fault::Refuses && all.iter().any(explains)
 }
 
+/// Whether its component was seen to work for so long that an earlier episode would have ended. The first interval does
+/// not count, because after a restart of Muster it can hide any losses.
+fn follows_recovery(episode: &Episode, usage: &[Usage]) -> bool {
+    let is_long_before = |first: &Usage| first.to_ms + RECENT_MS <= episode.from_ms;
+    episode.has_worked && usage.first().is_some_and(is_long_before)
+}
+
 /// Each dropped record is lost, whereas a sender can retry one that was refused.
 fn is_confirmed(episode: &Episode) -> bool {
     let has_lasted = |seconds: f64| episode.lasted_seconds >= seconds;
@@ -238,7 +245,12 @@ impl Assessment {
         });
         let recent = episodes.current.iter().filter(|it| it.to_ms > since_ms);
         for episode in recent.filter(|it| !is_back_pressure(it, &episodes.current)) {
-            let before = agent.known_share(episode, known);
+            // An outage that the updated collector has got over counts like one that ended before the update.
+            let mut before = agent.known_share(episode, known);
+            if follows_recovery(episode, usage) {
+                before = before.and(Some(0.0));
+            }
+
             let is_known =
                 before.is_some_and(|it| episode.share() <= SHARE_FACTOR * it + SHARE_RISE);
             if is_known && (episode.fault != Fault::Lags || before > Some(0.0)) {

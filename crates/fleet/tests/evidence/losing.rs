@@ -264,6 +264,17 @@ fn an_outage_that_ended_while_the_offer_waited_excuses_nothing() {
 }
 
 #[test]
+fn an_outage_excuses_nothing_once_the_new_config_has_worked_for_ten_minutes() {
+    let after = |logs| canary(LOGS_FAIL, ["+++++++++++++++", logs, "+++++++++++++++"]);
+    assert_eq!(failure(&after("+++++++++++xxxx")), Some(Symptom::Failing));
+
+    // It came back too soon to be another outage, or the exporter was idle and showed nothing.
+    for logs in ["++xxxxxxxxxxxxx", "...........xxxx"] {
+        assert_eq!(after(logs).tally.was_losing, 1, "{logs}");
+    }
+}
+
+#[test]
 fn a_new_pod_may_lose_what_its_peers_were_losing() {
     let members = [METRICS_FAIL, NEVER_SEEN].map(|before| updated(before, METRICS_FAIL));
     assert_eq!(flow(&wave(members.into())).tally.was_losing, 2);
