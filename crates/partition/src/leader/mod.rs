@@ -136,7 +136,7 @@ pub enum Error {
     #[error(transparent)]
     Uid(#[from] proto::uid::UidError),
     /// The proposal failed, so the agent gets no response.
-    #[error("agent {uid}: its record was not stored")]
+    #[error("agent {uid}: the write of its record failed")]
     Store {
         uid: Uid,
         #[source]

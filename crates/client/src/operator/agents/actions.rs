@@ -183,7 +183,7 @@ pub async fn describe_selection(
     Ok(format!("{agents} in `{}`", clean(selector)))
 }
 
-/// Prints how many agents were changed. Fails if the server refused any.
+/// Prints how many agents were changed. Fails if the server refused any, or cannot tell whether it stored the change.
 pub fn changed(response: &api::ChangedAgents, done: &str, out: Output) -> Result<(), Failure> {
     out.show(response, |response, _| summary(response, done))?;
     if response.refused.is_empty() {
@@ -192,7 +192,10 @@ pub fn changed(response: &api::ChangedAgents, done: &str, out: Output) -> Result
     let why: Vec<String> = response.refused.iter().map(|line| clean(line)).collect();
     Err(Failure::new(
         Code::Failed,
-        format!("unchanged: {}", plural(why.len() as u64, "agent")),
+        format!(
+            "the change failed for {}",
+            plural(why.len() as u64, "agent")
+        ),
     )
     .hint(why.join("\n")))
 }
