@@ -49,7 +49,7 @@ def fleet_masking(programs: Programs) -> Iterator[Figure]:
 def far_masking(programs: Programs) -> Iterator[Figure]:
     """The time to mask 100 families without `telemetry` in a region that is 150 ms from the control leader"""
     families = scaled(100, least=3)
-    layout = ("--far", "--without-telemetry", "--partitions=2", "--apply-timeout=30s", "--warm-up=10s")
+    layout = ("--far", "--without-telemetry", "--partitions=2", "--apply-timeout=30s")
     releases = (("this build", programs, 1.2), (PREVIOUS_RELEASE, programs.of(PREVIOUS_RELEASE), None))
     for name, release, target in releases:
         near = time_to_mask(release, families, *layout, "--round-trip=0ms")
@@ -65,5 +65,6 @@ def time_to_mask(programs: Programs, families: int, *options: str) -> float:
 
 def measure(programs: Programs, what: str, families: int, *options: str) -> Any:
     common = (f"--muster={programs.muster}", f"--measure={what}", f"--families={families}")
-    interval = f"--export-interval={SHIPPED_EXPORT_S}s"
-    return json.loads(run(programs.loadtest, "regions", *common, interval, *options))
+    # A gate needs two exports from before the change.
+    timing = (f"--export-interval={SHIPPED_EXPORT_S}s", f"--warm-up={3 * SHIPPED_EXPORT_S}s")
+    return json.loads(run(programs.loadtest, "regions", *common, *timing, *options))
