@@ -11,7 +11,8 @@ from .figures import Figure, never, scaled
 from .programs import SHIPPED_EXPORT_S, Programs, wait_for
 
 AGENTS = scaled(50_000, least=60)
-STEADY_S = scaled(600, least=20)
+# A smaller fleet still gets its ten minutes, unless the run is only a trial.
+STEADY_S = min(600, scaled(6000, least=20))
 # With a limit of 20,000 open files, a gateway keeps both connections of about 7,000 agents.
 GATEWAYS = max(2, math.ceil(AGENTS / 6250))
 SHED = 'muster_gateway_exports_total{outcome="shed"}'

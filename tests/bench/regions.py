@@ -37,13 +37,13 @@ def fleet_masking(programs: Programs) -> Iterator[Figure]:
     own = time_to_mask(programs, FAMILIES)
     yield Figure("this build, s", [own])
 
-    undelayed = time_to_mask(programs, FAMILIES, "--round-trip=0ms")
-    yield Figure("with the delay against without", [own / undelayed], at_most=1.2)
-    yield Figure(f"{FAMILIES} families against two", [own / time_to_mask(programs, 2)], at_most=2)
-
     previous = time_to_mask(programs.of(PREVIOUS_RELEASE), FAMILIES)
     yield Figure(f"{PREVIOUS_RELEASE}, s", [previous])
     yield Figure(f"against {PREVIOUS_RELEASE}", [own / previous], at_most=0.4)
+
+    undelayed = time_to_mask(programs, FAMILIES, "--round-trip=0ms")
+    yield Figure("with the delay against without", [own / undelayed], at_most=1.2)
+    yield Figure(f"{FAMILIES} families against two", [own / time_to_mask(programs, 2)], at_most=2)
 
 
 def far_masking(programs: Programs) -> Iterator[Figure]:
