@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use otelconfig::read::model::{self, Trait};
 
-use super::{Agent, ITEMS_MIN, Status, Symptom, Wave};
+use super::{Agent, Baseline, ITEMS_MIN, Status, Symptom, Wave};
 use crate::usage::Usage;
 use crate::usage::components::{Key, Kind};
 use crate::usage::episodes::{Episode, Fault, PERSISTS_SECONDS, RECENT_MS};
@@ -207,13 +207,6 @@ fn is_back_pressure(episode: &Episode, all: &[Episode]) -> bool {
     episode.fault == Fault::Refuses && all.iter().any(explains)
 }
 
-/// Whether its component was seen to work for so long that an earlier episode would have ended. The first interval does
-/// not count, because after a restart of Muster it can hide any losses.
-fn follows_recovery(episode: &Episode, usage: &[Usage]) -> bool {
-    let is_long_before = |first: &Usage| first.to_ms + RECENT_MS <= episode.from_ms;
-    episode.has_worked && usage.first().is_some_and(is_long_before)
-}
-
 /// Each dropped record is lost, whereas a sender can retry one that was refused.
 fn is_confirmed(episode: &Episode) -> bool {
     let has_lasted = |seconds: f64| episode.lasted_seconds >= seconds;
@@ -230,11 +223,11 @@ impl Assessment {
     /// `usage` is the agent's intervals with that config.
     pub fn of(agent: &Agent, usage: &[Usage], common: &KnownLosses) -> Assessment {
         let episodes = &agent.episodes;
+        let follows_baseline = |it: Baseline| episodes.previous_started_ms == it.started_ms;
+        let has_seen_restart = agent.baseline.is_some_and(follows_baseline);
         // An offer can wait for minutes, so how the old process ended says more than what it did when the wave opened.
         let known = match agent.baseline {
-            Some(baseline) if episodes.previous_started_ms == baseline.started_ms => {
-                &known_losses(&episodes.previous)
-            }
+            Some(_) if has_seen_restart => &known_losses(&episodes.previous),
             Some(_) => &agent.known_losses,
             None => common,
         };
@@ -245,9 +238,11 @@ impl Assessment {
         });
         let recent = episodes.current.iter().filter(|it| it.to_ms > since_ms);
         for episode in recent.filter(|it| !is_back_pressure(it, &episodes.current)) {
-            // An outage that the updated collector has got over counts like one that ended before the update.
+            // An outage that the new process has got over counts like one that ended before the update. A node that missed
+            // the start of that process cannot tell.
             let mut before = agent.known_share(episode, known);
-            if follows_recovery(episode, usage) {
+            let is_late = episode.from_ms >= episodes.started_ms + RECENT_MS;
+            if has_seen_restart && episode.has_worked && is_late {
                 before = before.and(Some(0.0));
             }
 

@@ -264,12 +264,12 @@ fn an_outage_that_ended_while_the_offer_waited_excuses_nothing() {
 }
 
 #[test]
-fn an_outage_excuses_nothing_once_the_new_config_has_worked_for_ten_minutes() {
-    let after = |logs| canary(LOGS_FAIL, ["+++++++++++++++", logs, "+++++++++++++++"]);
-    assert_eq!(failure(&after("+++++++++++xxxx")), Some(Symptom::Failing));
+fn an_outage_excuses_nothing_once_the_new_config_has_worked_for_five_minutes() {
+    let after = |logs| canary(LOGS_FAIL, ["++++++++++", logs, "++++++++++"]);
+    assert_eq!(failure(&after("++++++xxxx")), Some(Symptom::Failing));
 
     // It came back too soon to be another outage, or the exporter was idle and showed nothing.
-    for logs in ["++xxxxxxxxxxxxx", "...........xxxx"] {
+    for logs in ["++xxxxxxxx", "......xxxx"] {
         assert_eq!(after(logs).tally.was_losing, 1, "{logs}");
     }
 }
