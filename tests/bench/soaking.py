@@ -3,7 +3,7 @@
 import time
 from collections.abc import Iterator
 
-from . import growth, manifests, servers
+from . import growth, load, manifests, servers
 from .figures import Figure, never, scaled
 from .programs import PREVIOUS_RELEASE, Programs, wait_for
 
@@ -37,7 +37,9 @@ def soaking(programs: Programs) -> Iterator[Figure]:
         with growth.fleet(release, FAMILIES) as server:
             without = growth.idle(server)
             start_soaking(server)
-            cores = growth.idle(server)
+            # In a real fleet, some pod has always arrived since a rollout began.
+            with load.agents(server, "--roles=newcomer=1", "--seed=9"):
+                cores = growth.idle(server)
             yield never(f"{name}: rollouts that stopped soaking", [FAMILIES - soaking_rollouts(server)])
 
         yield Figure(f"{name}: cores without rollouts", [without])

@@ -22,9 +22,17 @@ const SEED: u64 = 1;
 /// Long enough for every rollout to save its progress twice.
 const MEASURED_MS: u64 = 12_000;
 
+/// When the agents register.
+#[derive(Clone, Copy, Debug)]
+pub enum Arrival {
+    LongBefore,
+    /// So shortly before the rollouts that it counts as churn, which each job reads for itself.
+    Recent,
+}
+
 /// The sequential round trips to the partitions in each reconcile pass, with those of its jobs.
 pub fn round_trips_by_pass(rollouts: u32) -> Vec<u64> {
-    let totals = while_soaking(rollouts, async |_, leader| {
+    let totals = while_soaking(rollouts, Arrival::LongBefore, async |_, leader| {
         let ((send, totals), trips) = (mpsc::channel(), leader.process.round_trips.clone());
         leader.context.tally.on_pass(move |_| {
             let _ = send.send(trips.count()); // fails after the measurement
@@ -48,8 +56,8 @@ pub struct Observations {
     pub after_label_ms: u64,
 }
 
-pub fn observations(rollouts: u32) -> Observations {
-    while_soaking(rollouts, async |cluster, leader| {
+pub fn observations(rollouts: u32, arrival: Arrival) -> Observations {
+    while_soaking(rollouts, arrival, async |cluster, leader| {
         let (cx, family) = (&leader.context, families::team(0));
         let id = leader
             .process
@@ -115,6 +123,7 @@ pub fn observations(rollouts: u32) -> Observations {
 /// Runs `measure` with the control leader, once all rollouts soak.
 fn while_soaking<T: Send>(
     rollouts: u32,
+    arrival: Arrival,
     measure: impl AsyncFnOnce(&Arc<Cluster>, &Server) -> T,
 ) -> T {
     let mut runtime = SimRuntime::with_seed(SEED);
@@ -123,7 +132,7 @@ fn while_soaking<T: Send>(
     let cluster = Cluster::new(Watch::new(&Plan::with_teams(SEED, rollouts), false), &nodes);
 
     let measured = runtime.block_on(Box::pin(async {
-        let leader = start(&cluster, rollouts).await;
+        let leader = start(&cluster, rollouts, arrival).await;
         let measured = measure(&cluster, &leader).await;
         assert_eq!(soaking(&leader), rollouts);
         measured
@@ -133,15 +142,18 @@ fn while_soaking<T: Send>(
 }
 
 /// Returns the control leader.
-async fn start(cluster: &Arc<Cluster>, rollouts: u32) -> Arc<Server> {
+async fn start(cluster: &Arc<Cluster>, rollouts: u32, arrival: Arrival) -> Arc<Server> {
     cluster.initialize().await;
     let gateways = vec![Gateway::start(0, cluster)];
     for id in families::agents_of_teams(rollouts) {
         let agent = Agent::new(id, cluster.watch.clone(), gateways.clone());
         let _beside = spawn(agent.faultless().live());
     }
-    // An agent that registers shortly before a rollout counts as churn, which each job reads for itself.
-    sleep_ms(10_000 + LOST_AFTER_MS).await;
+    let age_ms = match arrival {
+        Arrival::LongBefore => 10_000 + LOST_AFTER_MS,
+        Arrival::Recent => LOST_AFTER_MS / 2,
+    };
+    sleep_ms(age_ms).await;
     let leader = cluster.leader(CONTROL).expect("there is no trouble");
     let cx = &leader.context;
     for family in (0..rollouts).map(families::team) {

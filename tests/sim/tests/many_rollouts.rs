@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::seeds::{number, seeds};
-use sim::soak::{observations, round_trips_by_pass};
+use sim::soak::{Arrival, observations, round_trips_by_pass};
 use sim::world::{Plan, run};
 
 const TEAMS: u32 = 20;
@@ -30,7 +30,7 @@ fn the_round_trips_of_a_pass_do_not_grow_with_the_open_rollouts() {
 
 #[test]
 fn a_soaking_rollout_rests_until_its_agents_show_activity() {
-    let seen = observations(TEAMS);
+    let seen = observations(TEAMS, Arrival::LongBefore);
 
     assert!((9_000..=11_000).contains(&seen.quiet_ms), "{seen:?}");
     assert!(seen.soaked_ms.abs_diff(seen.quiet_ms) <= 500, "{seen:?}");
@@ -38,6 +38,14 @@ fn a_soaking_rollout_rests_until_its_agents_show_activity() {
         seen.after_export_ms.max(seen.after_label_ms) <= 700,
         "{seen:?}"
     );
+}
+
+#[test]
+fn new_agents_in_the_fleet_do_not_keep_a_rollout_from_resting() {
+    let seen = observations(TEAMS, Arrival::Recent);
+
+    assert!((9_000..=11_000).contains(&seen.quiet_ms), "{seen:?}");
+    assert!(seen.after_export_ms <= 1_000, "{seen:?}");
 }
 
 #[test]

@@ -83,10 +83,9 @@ pub(super) async fn advance(
     let memory = open.memory.insert(memory);
     memory.record_plan(&next);
     if next.steps.is_empty() {
-        let is_settled = is_current
-            && !memory.has_step
-            && seen.has_churn != Some(true)
-            && seen.account.is_settled();
+        // Pods arrive all the time in a large fleet. That decides nothing until a member departs or a step is due.
+        let is_settled =
+            is_current && !memory.has_step && !seen.has_departures && seen.account.is_settled();
         let since = cx.evidence.measured_since(&stored.id, memory.last_pass);
         memory.rest = since
             .filter(|_| is_settled)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fleet::desired_state::Epoch;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::{Observed, Rollout, State};
-use partition::client::rollouts::{HasChurn, outline};
+use partition::client::rollouts::HasChurn;
 use partition::client::{Batch, track};
 use partition::control::Doc;
 use partition::runtime::Instant;
@@ -45,6 +45,8 @@ pub(super) struct Seen {
     pub is_sampled: bool,
     /// `None` if that was not asked.
     pub has_churn: Option<bool>,
+    /// That churn includes members, and not only the arrival of some agent in the fleet.
+    pub has_departures: bool,
 }
 
 impl Open {
@@ -96,7 +98,8 @@ impl Open {
                 .memory
                 .as_ref()
                 .is_some_and(|it| it.has_step || it.churn.is_due());
-        let churn = checks_churn.then(|| batch.of_members(cx, stored, HasChurn(outline(stored))));
+        let [arrivals, departures] = [HasChurn::arrivals, HasChurn::departures]
+            .map(|query| checks_churn.then(|| batch.of_members(cx, stored, query(stored))));
         move || {
             let (mut observed, incomplete) = counts.map(|it| it()).unwrap_or_default();
             let account = account();
@@ -116,7 +119,10 @@ impl Open {
                 cx.evidence.measure_again(&stored.id);
                 observed.evidence_age_ms = None;
             }
-            let has_churn = churn.map(|it| cx.current(|| it().contains(&true)).unwrap_or(true));
+            let [has_arrivals, has_departures] = [arrivals, departures].map(|replies| {
+                replies.map(|it| cx.current(|| it().contains(&true)).unwrap_or(true))
+            });
+            let has_departures = has_departures.unwrap_or(false);
             let documents = cx.control.read();
             observed.unauthorised =
                 authority::missing(&documents, &authority::Change::of_wave(&documents, stored))
@@ -127,7 +133,8 @@ impl Open {
                 incomplete,
                 account,
                 is_sampled,
-                has_churn,
+                has_churn: has_arrivals.map(|it| it || has_departures),
+                has_departures,
             }
         }
     }

@@ -123,6 +123,25 @@ pub struct HasChurn(pub store::Rollout);
 
 crate::client::register!(HasChurn, "has_churn");
 
+impl HasChurn {
+    /// Asks only whether any agent has arrived since about the rollout's start. A rollout without an ID has no members.
+    pub fn arrivals(rollout: &store::Rollout) -> Self {
+        HasChurn(store::Rollout {
+            started_ms: rollout.started_ms,
+            ..Default::default()
+        })
+    }
+
+    /// Asks only whether a member has departed.
+    pub fn departures(rollout: &store::Rollout) -> Self {
+        HasChurn(store::Rollout {
+            id: rollout.id.clone(),
+            started_ms: u64::MAX,
+            ..Default::default()
+        })
+    }
+}
+
 impl Query for HasChurn {
     type Reply = bool;
 
